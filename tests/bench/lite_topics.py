@@ -20,7 +20,7 @@ import time
 from tests.bench.common import cpu
 from tests.harness import cluster, remoting
 from tests.harness.lite_client import NAME, Subscriber, delete, on_disk, put_each, put_parent
-from tests.harness.pop_client import ACK, POLL, ok
+from tests.harness.pop_client import POLL, ok
 
 PER_CLIENT = 500
 
@@ -55,7 +55,7 @@ def converse(server: Server, first: int) -> tuple[Subscriber, list[str]]:
         {**c.names, "queueId": 0, "offset": 0, "extraInfo": m.props["POP_CK"], "liteTopic": m.props[NAME]}
         for m in c.take(len(names))
     ]
-    for opaque in [c.client.start(ACK, fields) for fields in acks]:
+    for opaque in [c.client.start(remoting.ACK, fields) for fields in acks]:
         ok(c.client.wait(opaque))
     return c, names
 

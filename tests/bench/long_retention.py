@@ -17,9 +17,10 @@ from typing import Any
 
 from tests.bench.common import clusters, cpu, row, table, tenon_bench
 from tests.harness import Broker, NameServer, runner, wait_for
-from tests.harness.archive_site import CLEAN_LOG, COMPACT, LONG, RETENTION, Bucket, report, set_topic
+from tests.harness.archive_site import COMPACT, LONG, Bucket, report, set_topic
 from tests.harness.pair import log_min
 from tests.harness.pop_client import put_group
+from tests.harness.remoting import DELETE_EXPIRED, GET_RETENTION
 from tests.harness.slow_bucket import SlowBucket, batch_of, send_batch
 from tests.harness.web import done, give_up
 
@@ -71,7 +72,7 @@ def end_segment(broker: Any, segment: int) -> int:
 
 
 def wait_expired(broker: Any, end: int) -> None:
-    wait_for("the upload", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) >= end, 3600, every=0.1)
+    wait_for("the upload", lambda: broker.call(DELETE_EXPIRED).code == 0 and log_min(broker) >= end, 3600, every=0.1)
 
 
 def consume(broker: Any, count: int) -> None:
@@ -124,7 +125,9 @@ def many_topics(ctx: Any, count: int, topics: int) -> list[Figure]:
         done(set_topic(broker, LONG, name, 1))
 
     def objects() -> list[int]:
-        return [one.get("archivedObjects", 0) for one in json.loads(done(broker.call(RETENTION, {})).body)["topics"]]
+        return [
+            one.get("archivedObjects", 0) for one in json.loads(done(broker.call(GET_RETENTION, {})).body)["topics"]
+        ]
 
     wait_for("a catalog of all topics", lambda: "archivedObjects" in report(broker, names[-1]), every=0.5)
     time.sleep(3)  # the round that the last topic has started

@@ -12,7 +12,6 @@ import tempfile
 
 from tests.harness import cluster, remoting
 
-GET_BROKER_RUNTIME_INFO = 28
 ROLLS, BAR_MS = 20, 5
 DELETE_AT_ONCE = f'[retention]\nfile_reserved_hours = 0\ndelete_when = "{";".join(map(str, range(24)))}"\ndelete_files_max = 1000\nround_ms = 2000\n'
 
@@ -33,7 +32,7 @@ def longest_append_ms(a, folder):
         if "error" in sent:
             sys.exit(f"FAIL: {sent['error']}; {stolen_ms() - before} ms taken by the host")
         with remoting.Client(server.broker) as client:
-            longest = int(json.loads(client.call(GET_BROKER_RUNTIME_INFO).body)["table"]["putMessageEntireTimeMax"])
+            longest = int(json.loads(client.call(remoting.RUNTIME_INFO).body)["table"]["putMessageEntireTimeMax"])
         files = [int(name) // (a.file_mib << 20) for name in os.listdir(os.path.join(server.store, "commitlog"))]
         print(f"{sent['mb_per_s']:.0f} MB/s, {max(files) + 1} files, {min(files)} deleted: longest append below {longest + 1} ms; "
               f"sends p99 {sent['p99_us'] / 1000:.1f} ms; {stolen_ms() - before} ms taken by the host", flush=True)

@@ -12,6 +12,7 @@ from tests import harness
 from tests.compat import released_retention, released_store
 from tests.compat.released_store import clusters, ok
 from tests.harness import archive_site, grpc_wire, lite_client, mirrored, pop_client, raft_group, web
+from tests.harness.remoting import DELETE_LITE, HEARTBEAT
 
 
 def output_of(*argv, **options):
@@ -323,9 +324,7 @@ def use_retention_and_limits(broker, site):
         lite_client.put(broker, name, 1)
     lite_client.Subscriber(broker, "abc").gets(1, 1, 1)
     lite_client.put(broker, "a", 2)
-    harness.wait_for(
-        "a freed lite topic", lambda: broker.call(lite_client.DELETE, released_retention.deletion("c")).code == 0
-    )
+    harness.wait_for("a freed lite topic", lambda: broker.call(DELETE_LITE, released_retention.deletion("c")).code == 0)
     broker.create_topic("Limited")
     with broker.client() as c:
         for n in range(2):
@@ -363,7 +362,7 @@ def served(source, build, scratch):
             web.join(c, "member", "Billing", "Orders")
             ok(
                 c.call(
-                    harness.remoting.HEARTBEAT,
+                    HEARTBEAT,
                     body=json.dumps({"clientID": "member", "producerDataSet": [{"groupName": "Shop"}]}).encode(),
                 )
             )

@@ -13,7 +13,8 @@ from tests import harness
 from tests.compat import released_batches, released_features, released_mirror, released_retention
 from tests.compat import released_group as released
 from tests.compat.released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, wait_for
-from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, UPDATE_GROUP, bodies, end_transaction, ok, pack
+from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, bodies, end_transaction, ok, pack
+from tests.harness import remoting
 from tests.harness.mirrored import mirror_of
 from tests.harness.proxy import Proxy
 
@@ -57,7 +58,7 @@ def write(group, source):
     for topic in (EVENTS, DELETED, RECREATED):
         group.create_topic(topic)
     for name in (GROUP, "Gone"):
-        group.call(UPDATE_GROUP, body=json.dumps({"groupName": name, "retryMaxTimes": 5}).encode())
+        group.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": name, "retryMaxTimes": 5}).encode())
     with released.lead(group, 2).client() as c:
         for topic in (DELETED, RECREATED):
             ok(c.send(topic, b"deleted", 0))
@@ -81,13 +82,13 @@ def write(group, source):
     batches = released_batches.write(leader)
     released_mirror.schedule(source, copy)
     for topic in (DELETED, RECREATED):
-        group.call(released.DELETE_TOPIC, {"topic": topic})
+        group.call(remoting.DELETE_TOPIC, {"topic": topic})
     group.create_topic(RECREATED)
-    group.call(released.DELETE_GROUP, {"groupName": "Gone"})
-    group.call(released.PUT_ACCOUNT, released.account_fields(released.ADDED))
-    group.call(released.DELETE_ACCOUNT, {"accessKey": released.REVOKED[0]})
+    group.call(remoting.DELETE_GROUP, {"groupName": "Gone"})
+    group.call(remoting.PUT_ACCOUNT, released.account_fields(released.ADDED))
+    group.call(remoting.DELETE_ACCOUNT, {"accessKey": released.REVOKED[0]})
     released.add_user(leader, released.USERS[1])
-    group.call(*released.guarded.user_request(released.guarded.UPDATE_USER, released.USERS[1][0], userStatus="disable"))
+    group.call(*released.guarded.user_request(remoting.UPDATE_USER, released.USERS[1][0], userStatus="disable"))
     group.fill(20)
     for queue, offset in enumerate((20, 7, 0)):
         commit(leader, queue, offset)

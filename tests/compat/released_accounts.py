@@ -24,8 +24,8 @@ from tests.compat.released_group import (
     ok,
     release_bin,
 )
-from tests.harness import case, runner, wait_for
-from tests.harness.guarded import CREATE_ACL, CREATE_USER, DELETE_USER, acl_request, entry, refusal, user_request
+from tests.harness import case, remoting, runner, wait_for
+from tests.harness.guarded import acl_request, entry, refusal, user_request
 
 runner.CASES.clear()  # released_group has registered its own
 VERDICTS = DATA / f"release-{FIRST}" / "account_verdicts.json"
@@ -107,7 +107,7 @@ def as_recorded(ctx):
     assert_as_recorded(verdicts(broker))
     with broker.client() as c:
         for key in accounts():
-            ok(c.call(*acl_request(CREATE_ACL, key, entry("Topic:Unrelated", "Pub"))))
+            ok(c.call(*acl_request(remoting.CREATE_ACL, key, entry("Topic:Unrelated", "Pub"))))
     assert "accessKey" not in broker.file.read_text()
     broker.kill()
     assert_as_recorded(verdicts(broker.start()))
@@ -121,7 +121,7 @@ def the_release_itself(ctx):
         VERDICTS.write_text(json.dumps(verdicts(old), indent=0) + "\n")
     assert_as_recorded(verdicts(old))
     new = broker_with_accounts(ctx)
-    ok(new.call(*user_request(CREATE_USER, ADDED[0], password=ADDED[1])))
+    ok(new.call(*user_request(remoting.CREATE_USER, ADDED[0], password=ADDED[1])))
     old.stop()
     old.write(new.file.read_text())
     assert_as_recorded(verdicts(old.start()))
@@ -129,18 +129,18 @@ def the_release_itself(ctx):
 
 def mixed_group(namesrv, new, old):
     """`new` leads, and `old` runs the release until it is upgraded here."""
-    widening = acl_request(CREATE_ACL, ADDED[0], entry("Topic:Ord*", "Sub"), entry("Group:*", "Sub"))
+    widening = acl_request(remoting.CREATE_ACL, ADDED[0], entry("Topic:Ord*", "Sub"), entry("Group:*", "Sub"))
     wait_for("both are registered", lambda: {old.address, new.address} <= set(namesrv.brokers().values()))
-    ok(new.call(50, account_fields(ADDED)))
+    ok(new.call(remoting.PUT_ACCOUNT, account_fields(ADDED)))
     text = new.file.read_text()
-    for request in (widening, user_request(CREATE_USER, "x", password="y")):
+    for request in (widening, user_request(remoting.CREATE_USER, "x", password="y")):
         answer = new.call(*request)
         assert (
             answer.code == 16
             and f"{old.address} runs a release without ACL 2.0" in answer.remark
             and new.file.read_text() == text
         ), answer
-    ok(new.call(DELETE_USER, {"username": REVOKED[0]}))
+    ok(new.call(remoting.DELETE_USER, {"username": REVOKED[0]}))
     wait_for("the revocation reaches the release", lambda: old.admits(ADDED) and not old.admits(REVOKED))
     # Nothing stops an edit of the file. The release then serves nobody, rather than by outdated accounts.
     new.write(ACCOUNTS + f"users:\n- {{username: {ADDED[0]}, password: {ADDED[1]}, userStatus: disable}}\n")

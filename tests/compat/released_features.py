@@ -6,20 +6,7 @@ import time
 
 from tests.harness import guarded, remoting, tool, topic_fields, wait_for, web
 from tests.harness.pair import succeeds
-from tests.harness.pop_client import (
-    ACK,
-    LITE_SUBSCRIPTIONS,
-    POP_LITE,
-    STALE,
-    STATE,
-    Consumer,
-    numbers,
-    ok,
-    put_group,
-    send,
-    texts,
-    typed_topic,
-)
+from tests.harness.pop_client import STALE, Consumer, numbers, ok, put_group, send, texts, typed_topic
 
 BATCHES, JOBS, CHATS, WORKERS, FAILING = "Batches", "Jobs", "Chats", "Workers", "Failing"
 INVISIBLE_MS = 12 * 3_600_000
@@ -35,7 +22,7 @@ def chat_reader(broker):
         "topic": CHATS,
         "liteTopicSet": ["room"],
     }
-    ok(broker.call(LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
+    ok(broker.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
     return Consumer(broker, WORKERS, CHATS, clientId="reader")
 
 
@@ -78,7 +65,7 @@ def write(broker, namesrv):
     worker.change(jobs[4])
     reader = chat_reader(broker)
     send(broker, range(4), CHATS, **{"__LITE_TOPIC": "room"})
-    chats = reader.take(3, code=POP_LITE, invisible=INVISIBLE_MS)
+    chats = reader.take(3, code=remoting.POP_LITE, invisible=INVISIBLE_MS)
     reader.ack(chats[0], chats[2], **ROOM)
     stored = batches(broker)
     assert numbers([retried]) == [3] and len(stored) == 6 and stored[1][1] == stored[0][1] + 1, stored
@@ -99,10 +86,10 @@ def check(broker, namesrv, written):
         assert texts(c.read_queue("%RETRY%" + FAILING, 0)) == ["2"]
     assert (found := wait_for("the dead letters", lambda: letters(namesrv))) == LETTERS, found
     worker = Consumer(broker, WORKERS, JOBS)
-    wait_for("the replay of the POP journal", lambda: worker.about(STATE, 0).code == 0)
+    wait_for("the replay of the POP journal", lambda: worker.about(remoting.MESSAGE_STATE, 0).code == 0)
     assert (found := [worker.state(n) for n in (0, 2, 4, 5)]) == ["SETTLED", "SETTLED", "VISIBLE", "NOT_REACHED"], found
     for offset, name, attempts in ((1, "in flight", "1"), (3, "retried", "2")):
-        state, popped = ok(worker.about(STATE, offset)).ext, written["handles"][name].split()[1]
+        state, popped = ok(worker.about(remoting.MESSAGE_STATE, offset)).ext, written["handles"][name].split()[1]
         assert (state["attempts"], state["popTime"]) == (attempts, popped), (name, state)
         left_ms = int(popped) + INVISIBLE_MS - time.time() * 1000
         assert state["state"] == ("IN_FLIGHT" if left_ms > 0 else "VISIBLE") or abs(left_ms) < 60_000, (name, state)
@@ -113,7 +100,7 @@ def carry_on(broker, written):
     """A handle holds until its message is delivered again, however late that is. So they are used before the first
     pop."""
     worker, reader, handles = Consumer(broker, WORKERS, JOBS), chat_reader(broker), written["handles"]
-    assert worker.by_handle(ACK, handles["outdated"]).code == STALE
+    assert worker.by_handle(remoting.ACK, handles["outdated"]).code == STALE
     worker.ack(handles["in flight"])
     worker.change(handles["retried"])
     assert (found := sorted((r.body, r.reconsume) for r in worker.take(3) + worker.pop())) == [
@@ -124,7 +111,7 @@ def carry_on(broker, written):
     reader.change(handles["lite"], **ROOM)
     # Releases up to 1.2.0 settled a message that was acknowledged out of order.
     for expected in written.get("chats to come", [[1, 1], [3, 0]]):
-        (chat,) = reader.take(1, code=POP_LITE)
+        (chat,) = reader.take(1, code=remoting.POP_LITE)
         assert [int(chat.body), chat.reconsume] == expected, (chat.body, chat.reconsume)
         reader.ack(chat, **ROOM)
     with broker.client() as c:

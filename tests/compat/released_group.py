@@ -18,11 +18,8 @@ from pathlib import Path
 from tests import harness
 from tests.compat import released_batches, released_features, released_mirror, released_retention
 from tests.compat.released_store import (
-    ALL_GROUPS,
-    CHECK_TRANSACTION,
     COMMIT,
     PRODUCERS,
-    UPDATE_GROUP,
     assert_manifest_holds,
     bodies,
     check_batches,
@@ -59,7 +56,6 @@ from tests.harness.raft_group import Group, Node, raft
 SOURCE = Path(__file__).resolve().parent.parent.parent
 FIRST = "1.0.1"  # has no POP, forwarding or ACL 2.0, and does not tell its peers whether it has access control
 DATA = SOURCE / "tests" / "data"
-SEARCH_OFFSET, LOCK, PUT_ACCOUNT, DELETE_ACCOUNT, DELETE_GROUP, DELETE_TOPIC = 29, 41, 50, 51, 207, 215
 EVENTS, DELETED, RECREATED = "Events", "Deleted", "Recreated"
 PENDING = ["pending delay", "pending half", "pending timer"]
 REVOKED, ADDED = ("revoked-key", "revoked-secret"), ("added-key", "added-secret")
@@ -110,14 +106,14 @@ class Member(guarded.Guarded, Node):
         self.start().wait_serving()
 
     def wait_serving(self):
-        wait_for(f"{self.address} has the accounts of its master", lambda: self.call(ALL_GROUPS).code == 0)
+        wait_for(f"{self.address} has the accounts of its master", lambda: self.call(remoting.ALL_GROUPS).code == 0)
 
     def admits(self, account):
         with self.caller(account, source="127.0.0.2") as c:
             return c.pull(TOPIC, 0, 0, count=1).code == 0
 
     def groups(self):
-        return remoting.java_json(ok(self.call(ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
+        return remoting.java_json(ok(self.call(remoting.ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
 
     def lock(self, client, queue=0):
         body = {
@@ -125,7 +121,7 @@ class Member(guarded.Guarded, Node):
             "clientId": client,
             "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": queue}],
         }
-        return bool(json.loads(ok(self.call(LOCK, body=json.dumps(body).encode())).body)["lockOKMQSet"])
+        return bool(json.loads(ok(self.call(remoting.LOCK, body=json.dumps(body).encode())).body)["lockOKMQSet"])
 
 
 def new_group(ctx, programs=None, config=CONFIG):
@@ -150,14 +146,15 @@ def add_user(node, user):
         guarded.entry("Group:*", "Sub"),
     )
     wait_for(
-        "a new user", lambda: node.call(*guarded.user_request(guarded.CREATE_USER, user[0], password=user[1])).code == 0
+        "a new user",
+        lambda: node.call(*guarded.user_request(remoting.CREATE_USER, user[0], password=user[1])).code == 0,
     )
-    ok(node.call(*guarded.acl_request(guarded.CREATE_ACL, user[0], *entries)))
+    ok(node.call(*guarded.acl_request(remoting.CREATE_ACL, user[0], *entries)))
 
 
 def check_users(node):
     enabled, disabled = USERS
-    wait_for("the disabled user", lambda: b'"disable"' in node.call(guarded.GET_USER, {"username": disabled[0]}).body)
+    wait_for("the disabled user", lambda: b'"disable"' in node.call(remoting.GET_USER, {"username": disabled[0]}).body)
     assert node.admits(enabled) and not node.admits(disabled) and not node.admits((enabled[0], "wrong-secret"))
     with node.caller(enabled, source="127.0.0.2") as c, node.caller(enabled, source="127.0.0.3") as elsewhere:
         for response in (c.pull(EVENTS, 0, 0), c.send(TOPIC, b"denied", 0), elsewhere.pull(TOPIC, 0, 0)):
@@ -258,7 +255,7 @@ def recorded_whole(ctx, release):
 
         producer.start(remoting.HEARTBEAT, body=guarded.heartbeat(produces=[PRODUCERS]))
         check_back = next(
-            frame for frame in iter(producer.read, None) if frame.code == CHECK_TRANSACTION and not frame.flag & 1
+            frame for frame in iter(producer.read, None) if frame.code == remoting.CHECK_BACK and not frame.flag & 1
         )
         assert remoting.records(check_back.body)[0].body == b"pending half", "a transaction that had ended is checked"
         end_transaction(
@@ -304,7 +301,10 @@ def recorded_wire(ctx, release):
             link.sendall(stream)
             link.shutdown(socket.SHUT_WR)
             assert not (rejection := link.recv(1000)), rejection
-        return node.call(ALL_GROUPS).code == 0 and [committed(node, queue) for queue in range(4)] == written["offsets"]
+        return (
+            node.call(remoting.ALL_GROUPS).code == 0
+            and [committed(node, queue) for queue in range(4)] == written["offsets"]
+        )
 
     wait_for("the last offsets arrive", replay, every=0.3)
     wait_recorded(node, written)
@@ -319,7 +319,8 @@ def pop_one_more(writer, step):
     pop_client.send(writer, [step], "Jobs")
     with contextlib.closing(pop_client.Consumer(writer, "Workers", "Jobs")) as worker:
         wait_for(
-            "the replay of the POP journal", lambda: worker.about(pop_client.STATE, 0).code != SERVICE_NOT_AVAILABLE
+            "the replay of the POP journal",
+            lambda: worker.about(remoting.MESSAGE_STATE, 0).code != SERVICE_NOT_AVAILABLE,
         )
         jobs = worker.take(1)
         assert pop_client.numbers(jobs) == [step]
@@ -333,10 +334,10 @@ def change_everything(release, writer, readers, step, modes):
     far."""
     account, topic, name = (f"key-of-{step}", f"secret-of-{step}"), f"Topic{step}", f"Group{step}"
     writer.create_topic(topic)
-    ok(writer.call(UPDATE_GROUP, body=json.dumps({"groupName": name}).encode()))
-    ok(writer.call(PUT_ACCOUNT, account_fields(account)))
+    ok(writer.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": name}).encode()))
+    ok(writer.call(remoting.PUT_ACCOUNT, account_fields(account)))
     if step > 1:
-        ok(writer.call(DELETE_TOPIC, {"topic": f"Topic{step - 1}"}))
+        ok(writer.call(remoting.DELETE_TOPIC, {"topic": f"Topic{step - 1}"}))
     if release != FIRST or not writer.bin:  # an old node must keep and pass on what it does not know
         with writer.client() as c:
             ok(popping.set_mode(c, name, EVENTS))
@@ -460,7 +461,7 @@ def upgrade_open_slave(ctx):
     slave.stop()
     slave.interceptors = guard
     slave.start().wait_serving()
-    wait_for("a change of accounts", lambda: master.call(PUT_ACCOUNT, account_fields(ADDED)).code == 0)
+    wait_for("a change of accounts", lambda: master.call(remoting.PUT_ACCOUNT, account_fields(ADDED)).code == 0)
     master.stop()
     master.config["peer"] = {"require_access_control": True}
     master.start()
@@ -536,9 +537,9 @@ def lite_topics_slave(ctx):
     lite.put(lite.put_parent(master.start()), "a", 1)
     slave.start().wait_serving()
     wait_for("the slave has it", lambda: lite.on_disk(slave))
-    assert slave.address in master.call(lite.DELETE, request).remark and lite.on_disk(master) == {"a"}
+    assert slave.address in master.call(remoting.DELETE_LITE, request).remark and lite.on_disk(master) == {"a"}
     slave.upgrade()
-    wait_for("both free it", lambda: master.call(lite.DELETE, request).code == 0 and not lite.on_disk(slave))
+    wait_for("both free it", lambda: master.call(remoting.DELETE_LITE, request).code == 0 and not lite.on_disk(slave))
 
 
 def diverged_raft(ctx, release, leader):
@@ -582,7 +583,7 @@ def diverged_raft(ctx, release, leader):
         with group[i].client() as c:
             first = remoting.records(c.pull(TOPIC, 0, 0, count=30).body)
             assert [int(r.body) for r in first] == list(range(200, 230))
-            assert c.offset(SEARCH_OFFSET, TOPIC, 0, timestamp=0, boundaryType="LOWER") == 0, "before the gap"
+            assert c.offset(remoting.SEARCH_OFFSET, TOPIC, 0, timestamp=0, boundaryType="LOWER") == 0, "before the gap"
         assert topic_lives.served(group[i], queue=1) == [] and lite.stored(group[i], "a") == [4]
 
 

@@ -10,7 +10,7 @@ from tests.harness.findings import wait_found
 from tests.harness.pair import EXPIRING, SEGMENT, expire_to, log_min
 from tests.harness.pop_client import ok, send, texts
 
-DELETE_TOPIC, RESET, PARKING_PROBE = 215, 222, 7001
+PARKING_PROBE = 7001
 APPEND, INVOKE, ALLOCATORS = 7011, 7012, 7013
 
 
@@ -29,7 +29,7 @@ def check(scratch, keys_required, fixed, parking):
         broker.create_topic("Fixed", 3)
         assert "attributes are fixed" in attribute_site.change(broker, "+keys=REQUIRED", "Fixed").remark
         reset = {"topic": "Fixed", "group": "G", "timestamp": -1, "isForce": "true"}
-        assert "offsets are fixed" in broker.call(RESET, reset).remark
+        assert "offsets are fixed" in broker.call(remoting.RESET_OFFSET, reset).remark
         assert site.scrape().one("example_queues", topic="Fixed") == 3
 
         ok(broker.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields("Batches"), attributes="+queue.type=BatchCQ")))
@@ -71,7 +71,7 @@ def check_1_5(scratch, derived, arrivals, watcher, sluggish):
             ok(c.call(APPEND))
             broker.wait_dispatched()
             assert [r.props.get("WHO") for r in c.read_queue("Origin", 0)] == ["Senders", None]
-            ok(c.call(DELETE_TOPIC, {"topic": "Origin"}))
+            ok(c.call(remoting.DELETE_TOPIC, {"topic": "Origin"}))
             broker.create_topic("Origin", 1)
             assert "its origin is deleted" in (c.call(APPEND).remark or "")
             assert b'"Origin"' in ok(c.call(INVOKE)).body

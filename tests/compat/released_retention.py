@@ -52,7 +52,7 @@ def archive(master, *replicas):
     def expired():
         send(master, ["x" * 15000], archive_site.FILLER)
         nodes = (master, *replicas)
-        return all([n.call(archive_site.CLEAN_LOG).code == 0 and log_min(n) >= end for n in nodes])
+        return all([n.call(remoting.DELETE_EXPIRED).code == 0 and log_min(n) >= end for n in nodes])
 
     create(master, archive_site.FILLER)
     wait_for("the segments expire", expired, every=0.1)
@@ -60,7 +60,7 @@ def archive(master, *replicas):
 
 
 def recreate(master, topic):
-    ok(master.call(archive_site.DELETE_TOPIC, {"topic": topic}))
+    ok(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
     create(master, topic)
     put(master, topic, "again", 1)
 
@@ -78,7 +78,7 @@ def fill(master):
     lite.Subscriber(master, LITE, READERS).gets(1, 1, 1, 2, 2, 2)
     lite.put(master, "kept", 3)
     lite.put(master, "freed", 4)
-    wait_for("a lite topic is freed", lambda: master.call(lite.DELETE, deletion("freed")).code == 0)
+    wait_for("a lite topic is freed", lambda: master.call(remoting.DELETE_LITE, deletion("freed")).code == 0)
 
 
 def deletion(name):
@@ -92,9 +92,9 @@ def delete(master, producers):
             sys_flag = 4 if "TRAN_MSG" in properties else 0
             ok(c.send("PlainRecreated", b"dropped", 0, {"UNIQ_KEY": "dropped", **properties}, sys_flag=sys_flag))
     for topic in DELETED:
-        ok(master.call(archive_site.DELETE_TOPIC, {"topic": topic}))
+        ok(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
     recreate(master, "PlainRecreated")
-    ok(master.call(lite.DELETE, deletion("reused")))
+    ok(master.call(remoting.DELETE_LITE, deletion("reused")))
     lite.put(master, "reused", 5, 6, 7)
     wait_for("the key index", lambda: served(master)["PlainRecreated by again"] == [0, ["again 0"]])
     found = served(master)

@@ -16,8 +16,6 @@ from tests.harness import Broker, archive_site, remoting, runner, toml, wait_for
 from tests.harness import cluster as clusters
 from tests.harness.mirrored import mirror_of
 
-UPDATE_CONFIG, GET_CONFIG, ALL_TOPICS, SEND_BACK, END_TRANSACTION, CHECK_TRANSACTION = 25, 26, 21, 36, 37, 39
-UPDATE_GROUP, ALL_GROUPS, RECALL = 200, 201, 370
 COMMIT, ROLLBACK = 8, 12
 TOPIC, GROUP, SQL_GROUP, PRODUCERS, LMQ = "Orders", "Readers", "BigOrders", "Payments", "%LMQ%device-7"
 RETRY, DEAD, SQL = "%RETRY%" + GROUP, "%DLQ%" + GROUP, "amount > 16"
@@ -157,7 +155,7 @@ def wait_for_key(cluster, topic, key):
 def end_transaction(c, queue_offset, log_offset, key, outcome):
     ok(
         c.call(
-            END_TRANSACTION,
+            remoting.END_TRANSACTION,
             {
                 "producerGroup": PRODUCERS,
                 "tranStateTableOffset": queue_offset,
@@ -183,8 +181,8 @@ def contents(cluster, c):
         for path in Path(cluster.store).glob("consumequeue/*/*")
         if path.parent.name != "TENON_POP_JOURNAL"
     )
-    topics = remoting.java_json(ok(c.call(ALL_TOPICS)).body.decode())["topicConfigTable"]
-    groups = remoting.java_json(ok(c.call(ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
+    topics = remoting.java_json(ok(c.call(remoting.ALL_TOPICS)).body.decode())["topicConfigTable"]
+    groups = remoting.java_json(ok(c.call(remoting.ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
     with member_of(cluster, SQL_GROUP, TOPIC, SQL, "SQL92") as member:
         pull = {
             "consumerGroup": SQL_GROUP,
@@ -242,7 +240,7 @@ def write(scratch, source):
             def send_back(response, level):
                 ok(
                     c.call(
-                        SEND_BACK,
+                        remoting.SEND_BACK,
                         {
                             "offset": log_offset(response),
                             "group": GROUP,
@@ -283,7 +281,7 @@ def write(scratch, source):
                     },
                 )
             )
-            ok(c.call(UPDATE_GROUP, body=json.dumps({"groupName": GROUP, "retryMaxTimes": 5}).encode()))
+            ok(c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": GROUP, "retryMaxTimes": 5}).encode()))
             with member_of(cluster, SQL_GROUP, TOPIC, SQL, "SQL92"):
                 plain = [
                     send(f"plain {n}", 1, TAGS="even" if n % 2 == 0 else "odd", KEYS=f"order-{n} all", amount=n)
@@ -329,12 +327,13 @@ def write(scratch, source):
             released_mirror.schedule(source, copy)
             ok(
                 c.call(
-                    UPDATE_CONFIG, body="".join(f"{key}={value}\n" for key, value in CHANGED_SETTINGS.items()).encode()
+                    remoting.UPDATE_CONFIG,
+                    body="".join(f"{key}={value}\n" for key, value in CHANGED_SETTINGS.items()).encode(),
                 )
             )
             ok(
                 c.call(
-                    RECALL,
+                    remoting.RECALL,
                     {
                         "producerGroup": PRODUCERS,
                         "topic": TOPIC,
@@ -468,7 +467,7 @@ def check(scratch, written, source):
             }
             for name in written.keys() - {"features", "retention", "batches"}:
                 assert found[name] == written[name], f"{name}: {found[name]} instead of {written[name]}"
-            settings = set(ok(c.call(GET_CONFIG)).body.decode().splitlines())
+            settings = set(ok(c.call(remoting.GET_CONFIG)).body.decode().splitlines())
             assert settings >= {f"{key}={value}" for key, value in CHANGED_SETTINGS.items()}, (
                 "the changed settings are lost"
             )
@@ -485,7 +484,7 @@ def check(scratch, written, source):
             }
             producer.start(remoting.HEARTBEAT, body=json.dumps(heartbeat).encode())
             check_back = next(
-                frame for frame in iter(producer.read, None) if frame.code == CHECK_TRANSACTION and not frame.flag & 1
+                frame for frame in iter(producer.read, None) if frame.code == remoting.CHECK_BACK and not frame.flag & 1
             )
             assert remoting.records(check_back.body)[0].body == b"pending half", (
                 "a transaction that had ended is checked"

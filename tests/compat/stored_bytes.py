@@ -18,7 +18,6 @@ from tests.harness import case, remoting, wait_for
 
 SOURCE = Path(__file__).resolve().parent.parent.parent
 EXPECTED = SOURCE / "tests" / "data" / "release-1.0.1" / "messages.json"
-SEND_BACK, END, CHECK, RESUME, RECALL = 36, 37, 39, 323, 370
 COMMIT, ROLLBACK = 8, 12
 SCHEDULE, TIMER, HALF, OP = (
     "SCHEDULE_TOPIC_XXXX",
@@ -84,7 +83,7 @@ class Script:
     def note(self, name, response):
         fields = dict(response.ext)
         # These fields of RocketMQ 5 were added after the recording.
-        if response.code == CHECK:
+        if response.code == remoting.CHECK_BACK:
             assert (fields.pop("bname"), fields.pop("topic")) == ("broker-a", "T")
         elif "queueOffset" in fields:
             assert fields.pop("transactionId") == name
@@ -111,7 +110,7 @@ class Script:
             self.note(
                 f"end of {name}",
                 self.c.call(
-                    END,
+                    remoting.END_TRANSACTION,
                     {
                         "producerGroup": "P",
                         "tranStateTableOffset": sent.ext["queueOffset"],
@@ -127,7 +126,8 @@ class Script:
         self.note(
             name,
             self.c.call(
-                SEND_BACK, {"offset": position(sent), "group": "G", "delayLevel": level, "maxReconsumeTimes": 5}
+                remoting.SEND_BACK,
+                {"offset": position(sent), "group": "G", "delayLevel": level, "maxReconsumeTimes": 5},
             ),
         )
 
@@ -167,8 +167,11 @@ def timers(s):
     s.send("delivered-before", TIMER_OUT_MS=5)
     s.send("beyond-the-horizon", TIMER_DELAY_SEC=10**9)
     far = s.send("recalled", TIMER_DELAY_SEC=3600)
-    s.note("recall", s.c.call(RECALL, {"topic": "T", "recallHandle": far.ext["recallHandle"], "producerGroup": "P"}))
-    s.note("recall of nothing", s.c.call(RECALL, {"topic": "T", "recallHandle": "x"}))
+    s.note(
+        "recall",
+        s.c.call(remoting.RECALL, {"topic": "T", "recallHandle": far.ext["recallHandle"], "producerGroup": "P"}),
+    )
+    s.note("recall of nothing", s.c.call(remoting.RECALL, {"topic": "T", "recallHandle": "x"}))
 
 
 def transactions(s, broker):
@@ -182,13 +185,13 @@ def transactions(s, broker):
         producer.start(
             remoting.HEARTBEAT, body=json.dumps({"clientID": "p", "producerDataSet": [{"groupName": "P"}]}).encode()
         )
-        while (asked := producer.read()).code != CHECK:
+        while (asked := producer.read()).code != remoting.CHECK_BACK:
             pass
         shown = describe(remoting.Record(asked.body), {})
         s.note("check-back", asked._replace(ext={**asked.ext, "commitLogOffset": "<position>"}, remark=shown))
         s.until("undecided", "TRANS_CHECK_MAX_TIME_TOPIC", 0)
     s.until("4", OP, 0)
-    s.note("resume", s.c.call(RESUME, {"msgId": rolled_back.ext["msgId"]}))
+    s.note("resume", s.c.call(remoting.RESUME_CHECK, {"msgId": rolled_back.ext["msgId"]}))
 
 
 @case("stored-bytes")

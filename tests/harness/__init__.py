@@ -6,11 +6,9 @@ from tests.harness.program import explaining, main
 from tests.harness.runner import case
 from tests.harness.sanitizers import sized
 from tests.harness.servers import (
-    COMMAND,
     FULL,
     GONE,
     HANG,
-    STATUS,
     Broker,
     NameServer,
     Server,
@@ -24,11 +22,9 @@ from tests.harness.servers import (
 )
 
 __all__ = [
-    "COMMAND",
     "FULL",
     "GONE",
     "HANG",
-    "STATUS",
     "Broker",
     "NameServer",
     "Server",

@@ -7,11 +7,12 @@ import uuid
 from collections.abc import Callable
 from pathlib import Path
 
+from tests.harness.remoting import MEMBERS
+
 from . import HANG, Broker, popping, tool, wait_for
 from .cluster import ROOT
 
 BALANCED = {"plugin": "tenon.allocator.balanced"}
-MEMBERS = 38
 
 
 def build(folder: str, old: str = "", new: str = "") -> str:

@@ -3,7 +3,8 @@ give_archive() undoes it."""
 
 import time
 
-from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, min_offset, report, roll, set_topic
+from tests.harness import remoting
+from tests.harness.archive_site import LONG, Bucket, min_offset, report, roll, set_topic
 from tests.harness.attribute_site import in_force, inherit
 from tests.harness.audit import audit
 from tests.harness.findings import wait_found
@@ -168,7 +169,7 @@ def assert_no_floor(master, slave):
     end = roll(master)
     wait_for(
         "its segments expire",
-        lambda: slave.call(CLEAN_LOG).code == 0 and log_min(slave) >= end and min_offset(slave) == 2,
+        lambda: slave.call(remoting.DELETE_EXPIRED).code == 0 and log_min(slave) >= end and min_offset(slave) == 2,
         every=0.2,
     )
     assert not in_force(slave) and not report(slave)["archived"] and "must_not_be_master" not in details(slave)

@@ -10,7 +10,6 @@ from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, expire_to, succeeds
 from tests.harness.servers import Broker, merged, tool, topic_fields, wait_for
 from tests.harness.web import done
 
-RETENTION, CLEAN_LOG, DELETE_TOPIC = 9070, 329, 215
 LONG, COMPACT = "+reserve.time=9600", "+cleanup.policy=COMPACTION"
 FILLER = "Filler"
 HASTY = {"merge_every": "500ms", "delete_after": "500ms"}
@@ -71,7 +70,7 @@ def lone(ctx, attributes=LONG, queues=4, config=None, prepare=lambda broker: Non
 
 
 def report(broker, topic=TOPIC):
-    whole = json.loads(done(broker.call(RETENTION, {"topic": topic})).body)
+    whole = json.loads(done(broker.call(remoting.GET_RETENTION, {"topic": topic})).body)
     return dict(whole["topics"][0], problem=whole["problem"])
 
 

@@ -3,11 +3,12 @@
 import json
 from pathlib import Path
 
-from tests.harness import cluster, guarded, remoting
+from tests.harness import cluster, guarded
 from tests.harness.pair import TOPIC
+from tests.harness.remoting import SEND_BATCH, UPDATE_GROUP, UPDATE_TOPIC
 from tests.harness.servers import topic_fields, wait_for
 
-UPDATE_TOPICS, UPDATE_GROUP, MESSAGE_ILLEGAL = 18, 200, 13
+MESSAGE_ILLEGAL = 13
 REQUIRED = {"keys": "REQUIRED"}
 
 
@@ -23,7 +24,7 @@ def example(**options):
 
 
 def change(broker, attributes, topic=TOPIC):
-    return broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(topic), attributes=attributes))
+    return broker.call(UPDATE_TOPIC, dict(topic_fields(topic), attributes=attributes))
 
 
 def change_group(broker, attributes):
@@ -39,7 +40,7 @@ def keyless(broker, topic=TOPIC):
     with broker.client() as c:
         return {
             c.send(topic, b"x").code,
-            c.call(remoting.SEND_BATCH, c.send_header(topic, 0, batch=True), guarded.batch({}, {})).code,
+            c.call(SEND_BATCH, c.send_header(topic, 0, batch=True), guarded.batch({}, {})).code,
         }
 
 

@@ -7,7 +7,6 @@ from . import remoting, tool
 
 SQL, JSON = {"plugin": "tenon.filter.sql92"}, {"plugin": "tenon.filter.json"}
 LARGE_IN_THE_EAST = "order.amount > 100 AND region IN ('east')"
-UPDATE_GROUP = 200
 
 
 def config(*filters):
@@ -24,7 +23,7 @@ def set_type(broker, group, kind="JSON", **settings):
     """None removes the attribute."""
     attributes = {"-filter.type": ""} if kind is None else {"+filter.type": kind}
     return broker.call(
-        UPDATE_GROUP, None, json.dumps({"groupName": group, "attributes": attributes, **settings}).encode()
+        remoting.UPDATE_GROUP, None, json.dumps({"groupName": group, "attributes": attributes, **settings}).encode()
     )
 
 

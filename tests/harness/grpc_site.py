@@ -7,6 +7,7 @@ import ssl
 from tests.harness import guarded, remoting
 from tests.harness.grpc_wire import Client
 from tests.harness.guarded import done
+from tests.harness.remoting import POLLING_INFO, UPDATE_TOPIC
 from tests.harness.servers import Broker, NameServer, free_port, topic_fields, wait_for
 from tests.harness.web import Scrape, fetch
 
@@ -14,7 +15,6 @@ MIB = 1 << 20
 TAG, KEYS, ID, TYPE, DELIVERY, HANDLE, QUEUE, ATTEMPT, GROUP, LITE, PRIORITY = 1, 2, 3, 6, 11, 12, 13, 16, 17, 21, 22
 HALF = {TYPE: 4}
 SETTINGS, CHECK = 2, 5  # of a TelemetryCommand
-UPDATE_GROUP, CONSUMERS, PRODUCERS, RUNNING_INFO, CONSUME_DIRECTLY, POLLING_INFO = 200, 203, 204, 307, 309, 200055
 LARGE = {"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "64MiB"}}}
 
 
@@ -37,7 +37,7 @@ def lone(ctx, config=None, **options):
 def create(namesrv, brokers, topic, kind=None, queues=4, account=None):
     fields = topic_fields(topic, queues) | ({"attributes": f"+message.type={kind}"} if kind else {})
     for broker in brokers:
-        done(broker.call(remoting.UPDATE_TOPIC, guarded.signed(account, fields) if account else fields))
+        done(broker.call(UPDATE_TOPIC, guarded.signed(account, fields) if account else fields))
     with namesrv.client() as c:
         wait_for(f"the route of {topic}", lambda: len((c.route(topic) or {}).get("queueDatas", ())) == len(brokers))
     return topic

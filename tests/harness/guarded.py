@@ -19,10 +19,7 @@ ADMIN, APP, OTHER, WIDE = (
     ("other-key", "other-secret"),
     ("wide-key", "wide-secret"),
 )
-CREATE_USER, UPDATE_USER, DELETE_USER, GET_USER, LIST_USERS, CREATE_ACL, UPDATE_ACL, DELETE_ACL, GET_ACL, LIST_ACLS = (
-    range(3001, 3011)
-)
-EXPLAIN, NO_PERMISSION = 9050, 16
+NO_PERMISSION = 16
 ACCOUNTS = """accounts:
 - accessKey: admin-key
   secretKey: admin-secret
@@ -75,9 +72,9 @@ def acl_request(code, name, *entries, policy=None):
 
 def add_user(server, name, *entries):
     """Returns the account."""
-    done(server.ask(ADMIN, *user_request(CREATE_USER, name, password="the-secret")))
+    done(server.ask(ADMIN, *user_request(remoting.CREATE_USER, name, password="the-secret")))
     if entries:
-        done(server.ask(ADMIN, *acl_request(CREATE_ACL, name, *entries)))
+        done(server.ask(ADMIN, *acl_request(remoting.CREATE_ACL, name, *entries)))
     return name, "the-secret"
 
 

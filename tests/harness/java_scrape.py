@@ -13,7 +13,6 @@ from tests.harness.web import done
 
 RECORDING = Path(ROOT, "tests", "data", "metrics", "java-5.5.0.json")
 TOPICS = ("Orders", "Jobs", "Payments", "Reminders")
-END_TRANSACTION, UPDATE_GROUP = 37, 200
 
 
 def outline(scrape):
@@ -51,7 +50,7 @@ def _join(c, group, topic, kind):
         "subscriptionDataSet": [{"topic": topic, "subString": "*", "subVersion": 1, "expressionType": "TAG"}],
     }
     body = {"clientID": "c1", "consumerDataSet": [data], "producerDataSet": [{"groupName": "Shop"}]}
-    done(c.call(UPDATE_GROUP, body=json.dumps({"groupName": group}).encode()))
+    done(c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": group}).encode()))
     done(c.call(remoting.HEARTBEAT, body=json.dumps(body).encode()))
 
 
@@ -62,7 +61,7 @@ def _pull(c):
     done(c.pull("Orders", 0, 0, 7, group="Billing"))
     web.commit(c, "Billing", "Orders", 0, 2)
     back = {"group": "Billing", "offset": int(sent[0].ext["msgId"][16:], 16), "delayLevel": -1, "originTopic": "Orders"}
-    done(c.call(web.SEND_BACK, {**back, "maxReconsumeTimes": 16}))
+    done(c.call(remoting.SEND_BACK, {**back, "maxReconsumeTimes": 16}))
 
 
 def _pop(c):
@@ -71,10 +70,10 @@ def _pop(c):
     _join(c, "Workers", "Jobs", "CONSUME_POP")
     names = {"consumerGroup": "Workers", "topic": "Jobs", "queueId": 0}
     times = {"invisibleTime": pop_client.LONG, "pollTime": 0, "bornTime": int(time.time() * 1000)}
-    popped = done(c.call(pop_client.POP, {**names, **times, "maxMsgNums": 4, "initMode": 0}))
+    popped = done(c.call(remoting.POP, {**names, **times, "maxMsgNums": 4, "initMode": 0}))
     made = f"0 {popped.ext['popTime']} {pop_client.LONG} {popped.ext['reviveQid']} 0 broker-a 0 1"
     handle = remoting.records(popped.body)[1].props.get("POP_CK", made)
-    done(c.call(pop_client.ACK, {**names, "offset": 1, "extraInfo": handle}))
+    done(c.call(remoting.ACK, {**names, "offset": 1, "extraInfo": handle}))
 
 
 def _transact(c):
@@ -85,7 +84,7 @@ def _transact(c):
         place = {"tranStateTableOffset": half["queueOffset"], "commitLogOffset": int(half["msgId"][16:], 16)}
         if verdict:
             names = {"producerGroup": "Shop", "topic": "Payments", "msgId": f"T{number}"}
-            done(c.call(END_TRANSACTION, {**names, **place, "commitOrRollback": verdict}))
+            done(c.call(remoting.END_TRANSACTION, {**names, **place, "commitOrRollback": verdict}))
 
 
 @contextlib.contextmanager

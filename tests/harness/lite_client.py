@@ -4,11 +4,10 @@ import json
 import os
 
 from tests.harness import remoting
-from tests.harness.pop_client import LITE_SUBSCRIPTIONS, POP_LITE, Consumer, numbers, ok, put_group, send
+from tests.harness.pop_client import Consumer, numbers, ok, put_group, send
 from tests.harness.servers import merged, topic_fields, verdict, wait_for
 
 PARENT = "Chats"
-LIST, DELETE, RESET, UNSUBSCRIBED = 9034, 9035, 9036, 200073
 NO_PLACE, NO_QUOTA = 2017, 2018
 NAME = "__LITE_TOPIC"
 
@@ -51,7 +50,7 @@ def ask(broker, code, **fields):
 
 
 def delete(broker, *names):
-    return ask(broker, DELETE, liteTopics=",".join(names))["deleted"]
+    return ask(broker, remoting.DELETE_LITE, liteTopics=",".join(names))["deleted"]
 
 
 def on_disk(broker):
@@ -64,7 +63,7 @@ def on_disk(broker):
 
 
 def with_offsets(broker):
-    table = remoting.java_json(ok(broker.call(43)).body.decode())["offsetTable"]
+    table = remoting.java_json(ok(broker.call(remoting.ALL_OFFSETS)).body.decode())["offsetTable"]
     return {key.split("@")[0].split("$")[2] for key in table if key.startswith("%LMQ%$")} - {""}
 
 
@@ -88,10 +87,10 @@ class Subscriber(Consumer):
             "liteTopicSet": list(names),
             **more,
         }
-        return self.client.call(LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode())
+        return self.client.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode())
 
     def start(self, *args, **fields):
-        return super().start(*args, code=POP_LITE, **fields)
+        return super().start(*args, code=remoting.POP_LITE, **fields)
 
     def by_handle(self, code, message, **fields):
         return super().by_handle(code, message, liteTopic=message.props[NAME], **fields)

@@ -13,7 +13,6 @@ from tests.harness.pair import succeeds
 from tests.harness.raft_group import Group
 from tests.harness.servers import GONE, Broker, NameServer, free_port, merged, tool, topic_fields, wait_for
 
-STATUS, CHANGE, DELETE_TOPIC = 9110, 9111, 215
 # Beside the names that it copies, the manual gives the mirror's account these rights.
 SYSTEM_TOPICS = (
     "SCHEDULE_TOPIC_XXXX",
@@ -59,13 +58,13 @@ class Site:
         file.write_text(guarded.ACCOUNTS)
         node.client = lambda *_, **__: guarded.Caller(node.port, guarded.ADMIN)
         self.configure({"interceptor": [{"plugin": "tenon.auth.acl", "options": {"file": str(file)}}]}).start()
-        self.call(*guarded.user_request(guarded.CREATE_USER, "mirror", password=ACCOUNT["secret_key"]))
+        self.call(*guarded.user_request(remoting.CREATE_USER, "mirror", password=ACCOUNT["secret_key"]))
         self.grant("Group:tenon_mirror")
         return self
 
     def grant(self, *resources, actions="Sub", decision="Allow"):
         entries = [guarded.entry(resource, actions, decision) for resource in resources]
-        self.call(*guarded.acl_request(guarded.CREATE_ACL, "mirror", *entries))
+        self.call(*guarded.acl_request(remoting.CREATE_ACL, "mirror", *entries))
 
     def grant_system_topics(self):
         self.grant(*(f"Topic:{name}" for name in SYSTEM_TOPICS))
@@ -116,10 +115,12 @@ class Site:
             half = c.send(topic, body.encode(), queue, properties, sys_flag=4)
         fields = {"commitLogOffset": guarded.position(half), "tranStateTableOffset": half.ext["queueOffset"]}
         self.master.wait_dispatched()
-        return lambda: self.call(37, {**fields, "producerGroup": "raw-producer", "msgId": body, "commitOrRollback": 8})
+        return lambda: self.call(
+            remoting.END_TRANSACTION, {**fields, "producerGroup": "raw-producer", "msgId": body, "commitOrRollback": 8}
+        )
 
     def recall(self, topic, sent):
-        return self.master.call(370, {"topic": topic, "recallHandle": sent.ext["recallHandle"]})
+        return self.master.call(remoting.RECALL, {"topic": topic, "recallHandle": sent.ext["recallHandle"]})
 
     def consume(self, group, topic, queue=0, count=1000):
         """As a pull consumer that begins at the end if it is told no offset. Returns the records."""
@@ -167,7 +168,7 @@ class Site:
         return succeeds(self.tool("mirror", *args))
 
     def status(self):
-        return json.loads(self.call(STATUS).body)
+        return json.loads(self.call(remoting.MIRROR_STATUS).body)
 
     def row(self, name, kind="topics"):
         return next((row for row in self.status()[kind] if row["name"] == name), {})

@@ -89,7 +89,9 @@ def expire_to(position, broker, *replicas):
     was_behind = log_min(broker) < position
     wait_for(
         "the segments expire",
-        lambda: all([node.call(329).code == 0 and log_min(node) >= position for node in (broker, *replicas)]),
+        lambda: all(
+            [node.call(remoting.DELETE_EXPIRED).code == 0 and log_min(node) >= position for node in (broker, *replicas)]
+        ),
         every=0.1,
     )
 
@@ -247,7 +249,7 @@ def create_group(broker):
         "brokerId": 0,
         "whichBrokerWhenConsumeSlowly": 1,
     }
-    return broker.call(200, body=json.dumps(body).encode())
+    return broker.call(remoting.UPDATE_GROUP, body=json.dumps(body).encode())
 
 
 def committed(broker, queue):

@@ -6,9 +6,6 @@ import json
 from tests.harness import remoting
 from tests.harness.servers import HANG, Broker, merged, topic_fields, wait_for
 
-POP, ACK, PEEK, CHANGE, NOTIFICATION, POLLING_INFO, BATCH_ACK = 200050, 200051, 200052, 200053, 200054, 200055, 200151
-POP_LITE, LITE_SUBSCRIPTIONS = 200070, 200071
-CANCEL, DEAD_LETTER, LEASE, STATE, SKIP = 9010, 9030, 9031, 9032, 9033
 INVALID, STALE, FULL, NOTHING = 29, 208, 209, 210
 FEATURE = "tenon.feature.pop"
 LONG = 3_600_000  # an invisible time that no case outlives
@@ -36,7 +33,7 @@ def typed_topic(broker, topic, kind, queues=1):
 
 
 def put_group(broker, group="G", **settings):
-    ok(broker.call(200, body=json.dumps({"groupName": group, **settings}).encode()))
+    ok(broker.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": group, **settings}).encode()))
 
 
 def send(broker, bodies, topic="T", queue=0, **properties):
@@ -68,7 +65,7 @@ class Consumer:
     def close(self):
         self.client.close()
 
-    def start(self, count=32, invisible=LONG, poll=0, code=POP, **fields):
+    def start(self, count=32, invisible=LONG, poll=0, code=remoting.POP, **fields):
         return self.client.start(
             code,
             {
@@ -117,11 +114,13 @@ class Consumer:
 
     def ack(self, *messages, **fields):
         for message in messages:
-            ok(self.by_handle(ACK, message, **fields))
+            ok(self.by_handle(remoting.ACK, message, **fields))
 
     def change(self, message, invisible=0, **fields):
         """The new handle."""
-        return ok(self.by_handle(CHANGE, message, invisibleTime=invisible, **fields)).ext["extraInfo"]
+        return ok(self.by_handle(remoting.CHANGE_INVISIBLE, message, invisibleTime=invisible, **fields)).ext[
+            "extraInfo"
+        ]
 
     def batch_ack(self, messages):
         bits = {}
@@ -142,13 +141,13 @@ class Consumer:
             }
             for (kind, queue, start, pop_time, revive_queue), b in bits.items()
         ]
-        return self.client.call(BATCH_ACK, body=json.dumps({"acks": acks}).encode())
+        return self.client.call(remoting.BATCH_ACK, body=json.dumps({"acks": acks}).encode())
 
     def about(self, code, offset, queue=0):
         return self.client.call(code, {**self.names, "queueId": queue, "offset": offset})
 
     def state(self, offset, queue=0):
-        return ok(self.about(STATE, offset, queue)).ext["state"]
+        return ok(self.about(remoting.MESSAGE_STATE, offset, queue)).ext["state"]
 
     def committed(self, queue=0):
         return int(
@@ -160,13 +159,16 @@ class Consumer:
     def wait_parked(self, count):
         wait_for(
             f"{count} requests wait",
-            lambda: ok(self.client.call(POLLING_INFO, {**self.names, "queueId": -1})).ext["pollingNum"] == str(count),
+            lambda: (
+                ok(self.client.call(remoting.POLLING_INFO, {**self.names, "queueId": -1})).ext["pollingNum"]
+                == str(count)
+            ),
         )
 
     def reset(self, offset, queue=0):
         ok(
             self.client.call(
-                222,
+                remoting.RESET_OFFSET,
                 {
                     "group": self.names["consumerGroup"],
                     "topic": self.names["topic"],

@@ -9,8 +9,6 @@ import time
 from tests.harness import remoting
 from tests.harness.cluster import PATIENCE, wait_for
 
-POP, ACK, CHANGE, BATCH_ACK = 200050, 200051, 200053, 200151
-ASSIGNMENT, SET_MODE, ALL_MODES = 400, 401, 402
 NOTHING = (19, 208, 210)
 
 Popped = collections.namedtuple("Popped", "body group topic queue offset handle reconsume")
@@ -28,7 +26,7 @@ def _check(answer):
 def pop(client, group, topic, invisible_ms, count=32, wait_ms=0, **more):
     """What one request delivers; a new group starts at the first message."""
     a = client.call(
-        POP,
+        remoting.POP,
         {
             "consumerGroup": group,
             "topic": topic,
@@ -65,7 +63,7 @@ def _naming(m):
 
 
 def ack(client, m):
-    a = client.call(ACK, _naming(m))
+    a = client.call(remoting.ACK, _naming(m))
     _check(a)
 
 
@@ -83,13 +81,13 @@ def ack_batch(client, messages):
         )
         for key, value in bits.items()
     ]
-    a = client.call(BATCH_ACK, None, json.dumps({"brokerName": "broker-a", "acks": acks}).encode())
+    a = client.call(remoting.BATCH_ACK, None, json.dumps({"brokerName": "broker-a", "acks": acks}).encode())
     _check(a)
 
 
 def change(client, m, invisible_ms):
     """The message with its new handle."""
-    a = client.call(CHANGE, dict(_naming(m), invisibleTime=invisible_ms))
+    a = client.call(remoting.CHANGE_INVISIBLE, dict(_naming(m), invisibleTime=invisible_ms))
     _check(a)
     return m._replace(
         handle=" ".join(
@@ -100,7 +98,7 @@ def change(client, m, invisible_ms):
 
 def set_mode(client, group, topic, mode="POP", share=-1):
     return client.call(
-        SET_MODE,
+        remoting.SET_MODE,
         None,
         json.dumps({"consumerGroup": group, "topic": topic, "mode": mode, "popShareQueueNum": share}).encode(),
     )
@@ -108,7 +106,7 @@ def set_mode(client, group, topic, mode="POP", share=-1):
 
 def modes(client):
     """{(group, topic): (mode, share)}"""
-    a = client.call(ALL_MODES)
+    a = client.call(remoting.ALL_MODES)
     _check(a)
     return {
         (group, topic): (m["mode"], m["popShareQueueNum"])
@@ -120,7 +118,7 @@ def modes(client):
 def assignment(client, group, topic, member, strategy="AVG", model="CLUSTERING"):
     """Sorted (broker, queue, mode); None if the broker tells none."""
     a = client.call(
-        ASSIGNMENT,
+        remoting.ASSIGNMENT,
         None,
         json.dumps(
             {

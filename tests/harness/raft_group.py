@@ -12,7 +12,7 @@ from tests.harness import cluster, remoting
 from tests.harness.audit import Ledger, Producer, assert_same_logs, audit, read_all
 from tests.harness.pair import TOPIC, queue_ends, succeeds
 from tests.harness.proxy import Proxy
-from tests.harness.servers import COMMAND, GONE, HANG, Broker, NameServer, merged, tool, topic_fields, wait_for
+from tests.harness.servers import GONE, HANG, Broker, NameServer, merged, tool, topic_fields, wait_for
 
 PLUGIN = "tenon.replication.raft"
 STEADY = {"election_timeout": "20s"}  # for cases that need no election and must get none from a loaded machine
@@ -194,7 +194,7 @@ class Group:
             """Those numbers date from the last heartbeat or command. Promoting a voter is a command that changes
             nothing."""
             leader = self[self.leader()]
-            return leader.call(COMMAND, {"verb": "promote", "node": details(leader)["node"]})
+            return leader.call(remoting.COMMAND, {"verb": "promote", "node": details(leader)["node"]})
 
         def level():
             self.leader()

@@ -17,7 +17,6 @@ free_port = cluster.free_port
 
 FULL = os.environ.get("TENON_FULL") == "1"
 HANG = 90  # seconds after which something that should have happened is taken for a hang
-STATUS, CHANGE_ROLE, COMMAND = 9001, 9002, 9003
 GONE = (OSError, remoting.Closed)  # what a call to a dead or unreachable server raises
 arguments = argparse.Namespace(minutes=0, late=False)
 
@@ -239,7 +238,7 @@ class Broker(Server):
 
     def status(self, timeout=HANG):
         """What `tenon broker status --json` prints."""
-        a = self.call(STATUS, timeout=timeout)
+        a = self.call(remoting.STATUS, timeout=timeout)
         if a.code == 2 and "[OVERLOAD]" in a.remark:
             raise remoting.Closed(a.remark)  # it is stopping, and its workers take nothing more
         assert a.code == 0, (a.code, a.remark)
@@ -249,7 +248,7 @@ class Broker(Server):
         return int(self.runtime()["commitLogMaxOffset"])
 
     def runtime(self):
-        return json.loads(self.call(28).body)["table"]
+        return json.loads(self.call(remoting.RUNTIME_INFO).body)["table"]
 
     def wait_dispatched(self, end=None):
         """Until the queues show the log up to end, or all that it has now. Under Raft and on a replica they follow the
@@ -272,7 +271,7 @@ class Broker(Server):
         assert a.code == 0, (a.code, a.remark)
 
     def topics(self):
-        return remoting.java_json(self.call(21).body.decode())["topicConfigTable"]
+        return remoting.java_json(self.call(remoting.ALL_TOPICS).body.decode())["topicConfigTable"]
 
 
 def verdict(broker, code, fields=None, body=b""):

@@ -1,10 +1,9 @@
 """A topic that is used, deleted and created again. Bodies are numbers."""
 
 from tests.harness import lite_client as lite
+from tests.harness import remoting
 from tests.harness.pair import TOPIC, succeeds
 from tests.harness.raft_group import raft
-
-DELETE_TOPIC = 215
 
 
 def put(broker, first, count, topic=TOPIC, queue=0):
@@ -24,7 +23,7 @@ def served(broker, topic=TOPIC, queue=0):
 
 
 def delete(broker, topic=TOPIC):
-    assert (answer := broker.call(DELETE_TOPIC, {"topic": topic})).code == 0, answer.remark
+    assert (answer := broker.call(remoting.DELETE_TOPIC, {"topic": topic})).code == 0, answer.remark
 
 
 def found_group_on(group, prepare):

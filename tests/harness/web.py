@@ -8,7 +8,8 @@ import os
 import re
 import subprocess
 
-from tests.harness import cluster, remoting
+from tests.harness import cluster
+from tests.harness.remoting import HEARTBEAT, QUERY_OFFSET, SEND_BACK, UPDATE_GROUP, UPDATE_OFFSET
 from tests.harness.servers import HANG, Broker, free_port, merged, toml, wait_for
 
 ADMIN, READER = ("operator", "operator-secret"), ("analyst", "analyst-secret")
@@ -25,7 +26,6 @@ accounts:
   topicPerms:
   - Orders=SUB
 """
-SEND_BACK, UPDATE_GROUP = 36, 200
 PEER = {"peer": {"access_key": ADMIN[0], "secret_key": ADMIN[1]}}
 Response = collections.namedtuple("Response", "status text headers")
 
@@ -185,11 +185,7 @@ def serve(ctx, namesrv=None, config=None, **options):
 
 
 def commit(client, group, topic, queue, offset):
-    done(
-        client.call(
-            remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}
-        )
-    )
+    done(client.call(UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}))
 
 
 def consumed(client, group, topic, queue, offset):
@@ -200,11 +196,7 @@ def consumed(client, group, topic, queue, offset):
 
 def committed(client, group, topic, queues):
     return [
-        int(
-            done(client.call(remoting.QUERY_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": q})).ext[
-                "offset"
-            ]
-        )
+        int(done(client.call(QUERY_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": q})).ext["offset"])
         for q in range(queues)
     ]
 
@@ -219,7 +211,7 @@ def join(client, client_id, group, topic, expression="*", model="CLUSTERING"):
         "messageModel": model,
         "subscriptionDataSet": [subscription],
     }
-    done(client.call(remoting.HEARTBEAT, body=json.dumps({"clientID": client_id, "consumerDataSet": [data]}).encode()))
+    done(client.call(HEARTBEAT, body=json.dumps({"clientID": client_id, "consumerDataSet": [data]}).encode()))
 
 
 def fail(client, group, sent, level):

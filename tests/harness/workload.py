@@ -6,10 +6,10 @@ import itertools
 import struct
 
 from tests.harness import packed, remoting
-from tests.harness.pop_client import ACK, NOTHING, Consumer, ok, put_group
+from tests.harness.pop_client import NOTHING, Consumer, ok, put_group
+from tests.harness.remoting import ACK, DELETE_TOPIC, END_TRANSACTION, SEND, SEND_BACK, UPDATE_TOPIC
 from tests.harness.servers import topic_fields, wait_for
 
-SEND_BACK, END_TRANSACTION, DELETE_TOPIC = 36, 37, 215
 HALF, COMMIT, ROLLBACK = 4, 8, 12
 BUSY, QUIET, BATCHES, AGAIN, LIGHT, RETRIES = "Busy", "Quiet", "Batches", "Again", "%LMQ%light", "%RETRY%Rejecting"
 COMPRESSED = "Compressed"
@@ -128,9 +128,7 @@ class Workload:
         ok(master.call(DELETE_TOPIC, {"topic": AGAIN}))
         for topic, queues in QUEUES.items():
             fields = dict(topic_fields(topic, queues), attributes=ATTRIBUTES.get(topic, ""))
-            wait_for(
-                f"the creation of {topic}", lambda fields=fields: master.call(remoting.UPDATE_TOPIC, fields).code == 0
-            )
+            wait_for(f"the creation of {topic}", lambda fields=fields: master.call(UPDATE_TOPIC, fields).code == 0)
         for group in ("Rejecting", "Popping"):
             put_group(master, group, retryMaxTimes=1000)
 
@@ -153,7 +151,7 @@ class Workload:
             a = packed.send(client, client.send_header(topic, queue, batch=True), entries, codec)
         else:
             header = client.send_header(topic, queue, first.properties, sys_flag=HALF * (kind in TRANSACTIONS))
-            a = client.call(remoting.SEND, header, first.body)
+            a = client.call(SEND, header, first.body)
         if a.code != 0:
             return False
         for m, offset, position in zip(

@@ -419,9 +419,9 @@ class Rust(Case):
                 response = c.send("Orders", b"poison")
                 self.assertEqual((response.code, response.remark), (1, "the plug-in panicked in before"))
             self.assertEqual(c.send("Orders", b"sound").code, 0)
-            response = c.call(28, {"reject": "nein, schön"})
+            response = c.call(remoting.RUNTIME_INFO, {"reject": "nein, schön"})
             self.assertEqual((response.code, response.remark), (16, "nein, schön"))
-            response = c.call(52, body=b"echo")
+            response = c.call(remoting.ACCOUNTS_VERSION, body=b"echo")
             self.assertEqual((response.code, response.ext["ip"], response.body), (0, "127.0.0.1", b"echo"))
         output = (self.scratch / "tenon.log").read_text
         cluster.wait_for("the log line", lambda: "failures=64" in output(), 90)

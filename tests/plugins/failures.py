@@ -13,9 +13,9 @@ from tests import harness
 from tests.harness import Broker, case, cluster, remoting, tool, wait_for
 from tests.harness.findings import findings, wait_ended, wait_found
 from tests.harness.pair import EXPIRING, Pair, expire_all_but_the_last_segment, log_min, succeeds
+from tests.harness.remoting import DELETE_EXPIRED, END_TRANSACTION, MAX_OFFSET, PLUGIN_STATUS, PULL, RUNTIME_INFO
 from tests.harness.web import Web, done
 
-PLUGIN_STATUS, END_TRANSACTION, DELETE_EXPIRED = 9007, 37, 329
 FILTERING = {"topics": {"property_filter": True}}
 
 
@@ -72,7 +72,7 @@ def send(broker, amount, topic="T", **properties):
 def pull(broker, kind="TAG", topic="T", offset=0):
     fields = {"consumerGroup": "TOOLS_CONSUMER", "topic": topic, "queueId": 0, "queueOffset": offset, "maxMsgNums": 32}
     fields |= {"sysFlag": 4, "commitOffset": 0, "suspendTimeoutMillis": 0, "subVersion": 0}
-    return broker.call(remoting.PULL, fields | {"subscription": "*" if kind == "TAG" else "eu", "expressionType": kind})
+    return broker.call(PULL, fields | {"subscription": "*" if kind == "TAG" else "eu", "expressionType": kind})
 
 
 def delivered(broker, kind="TAG", topic="T"):
@@ -161,7 +161,7 @@ def transactions_stay(ctx, plugin):
 def guard_refuses(ctx, plugin):
     """A refusal is no failure. A failure refuses, and no reader moves past the message."""
     broker = started(ctx, {"interceptor": [plugin.slot]})
-    assert broker.call(remoting.RUNTIME_INFO, {"get": "1"}).code == 1
+    assert broker.call(RUNTIME_INFO, {"get": "1"}).code == 1
     assert (shown(broker)["errors"], shown(broker)["failures"]) == (1, 0)
     with plugin.failing("before"):
         assert send(broker, "1").code == 1
@@ -178,7 +178,7 @@ def state_stays(ctx, plugin):
     """Neither a replica nor a reload takes a failure for an empty state, and a change arrives after all."""
 
     def state(broker):
-        return broker.call(remoting.RUNTIME_INFO, {"get": "1"}).remark
+        return broker.call(RUNTIME_INFO, {"get": "1"}).remark
 
     def configure(pair):
         pair.master.config["interceptor"] = [plugin.slot]
@@ -187,10 +187,10 @@ def state_stays(ctx, plugin):
     pair = Pair(ctx, "async", before_start=configure)
     pair.slave.start()
     with plugin.failing("state_version"):
-        done(pair.master.call(remoting.RUNTIME_INFO, {"set": "one"}))
+        done(pair.master.call(RUNTIME_INFO, {"set": "one"}))
         wait_for("the first state", lambda: state(pair.slave) == "state one")
     with plugin.failing("export_state"):
-        done(pair.master.call(remoting.RUNTIME_INFO, {"set": "two"}))
+        done(pair.master.call(RUNTIME_INFO, {"set": "two"}))
         pair.master.config["interceptor"] = pair.slave.config["interceptor"]
         refused = reload(pair.master)
         assert "cannot export its state" in refused.stdout + refused.stderr, refused
@@ -250,7 +250,7 @@ def look_ups_are_repeated(ctx):
         broker.stop()
         with broker.start().client() as c:
             with plugin.failing(function):
-                asked = c.start(remoting.MAX_OFFSET, {"topic": "T", "queueId": 0})
+                asked = c.start(MAX_OFFSET, {"topic": "T", "queueId": 0})
                 broker.wait_logged(f"function={function}")
                 time.sleep(0.3)  # The failure outlasts the request.
             assert done(c.wait(asked)).ext["offset"] == "1"

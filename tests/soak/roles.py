@@ -15,7 +15,6 @@ import zlib
 from tests.soak.link import Link, Lost, consumer_heartbeat, now_ms, producer_heartbeat, remoting
 
 QUEUES = 4
-END_TRANSACTION, CHECK_TRANSACTION, SEND_BACK, SEND_REPLY, PUSH_REPLY, LOCK = 37, 39, 36, 325, 326, 41
 COMMIT, ROLLBACK, UNKNOWN = 8, 12, 0
 WINDOW = 64
 RETRY_GROUP, TXN_GROUP = "SoakRetryGroup", "SoakTxnProducers"
@@ -221,7 +220,7 @@ class TxnProducer(Producer):
         self.flying[link.start(remoting.SEND, header, b"x%d" % n)] = n, self.way(n)[0], at
 
     def decide(self, link, n, what, log_offset, half_offset, checked):
-        link.start(END_TRANSACTION, {"producerGroup": TXN_GROUP, "commitLogOffset": log_offset, "tranStateTableOffset": half_offset, "commitOrRollback": what,
+        link.start(remoting.END_TRANSACTION, {"producerGroup": TXN_GROUP, "commitLogOffset": log_offset, "tranStateTableOffset": half_offset, "commitOrRollback": what,
                                      "fromTransactionCheck": "true" if checked else "false", "msgId": f"SOAKTXN{n:024d}", "transactionId": f"SOAKTXN{n:024d}"}, flag=2)
 
     def on_answer(self, link, a, n, note, at):
@@ -230,7 +229,7 @@ class TxnProducer(Producer):
             self.decide(link, n, self.way(n)[1], int(a.ext["msgId"][16:], 16), a.ext["queueOffset"], False)
 
     def on_request(self, link, r):
-        if r.code != CHECK_TRANSACTION:
+        if r.code != remoting.CHECK_BACK:
             return
         m = remoting.records(r.body)[0]
         n = int(m.props["id"])
@@ -264,7 +263,7 @@ class Requester(Producer):
         return n % QUEUES, {"id": str(n), "REPLY_TO_CLIENT": f"127.0.0.1@{self.name}", "CORRELATION_ID": f"c{n}", "TTL": "5000", "MSG_TYPE": "request"}, b"q%d" % n, None
 
     def on_request(self, link, r):
-        if r.code == PUSH_REPLY:
+        if r.code == remoting.PUSH_REPLY:
             props = dict(p.split("\x01", 1) for p in r.ext["properties"].split("\x02") if "\x01" in p)
             self.notes["replies"].add(props["CORRELATION_ID"])
             link.answer(r)
@@ -346,7 +345,7 @@ class OrderedConsumer(Consumer):
 
     def before_pulls(self, link):
         wanted = [{"topic": t, "brokerName": "broker-soak", "queueId": q} for t, q in self.at if not t.startswith("%")]
-        a = link.call(LOCK, {}, json.dumps({"consumerGroup": self.group, "clientId": link.client_id, "mqSet": wanted}).encode())
+        a = link.call(remoting.LOCK, {}, json.dumps({"consumerGroup": self.group, "clientId": link.client_id, "mqSet": wanted}).encode())
         got = json.loads(a.body)["lockOKMQSet"] if a.code == 0 else []
         if len(got) != len(wanted):
             self.notes["odd"]["lock refused"] = self.notes["odd"].get("lock refused", 0) + 1
@@ -358,7 +357,7 @@ class RetryConsumer(Consumer):
 
     def take(self, link, topic, queue, m):
         if int(m.props["fail"]) > m.reconsume:
-            a = link.call(SEND_BACK, {"offset": m.physical, "group": self.group, "delayLevel": 1, "originMsgId": m.msg_id, "originTopic": topic, "unitMode": "false",
+            a = link.call(remoting.SEND_BACK, {"offset": m.physical, "group": self.group, "delayLevel": 1, "originMsgId": m.msg_id, "originTopic": topic, "unitMode": "false",
                                       "maxReconsumeTimes": MAX_RETRIES})
             if a.code != 0:
                 self.notes["odd"][f"send back {a.code} {a.remark}"[:140]] = 1
@@ -390,7 +389,7 @@ class Replier(Consumer):
         super().take(link, topic, queue, m)
         props = {"MSG_TYPE": "reply", "REPLY_TO_CLIENT": m.props["REPLY_TO_CLIENT"], "CORRELATION_ID": m.props["CORRELATION_ID"], "TTL": m.props["TTL"]}
         header = send_header(m.props["CLUSTER"] + "_REPLY_TOPIC", 0, props, group="SoakRepliers")
-        self.flying[link.start(SEND_REPLY, header, b"reply")] = m.props["CORRELATION_ID"]
+        self.flying[link.start(remoting.SEND_REPLY, header, b"reply")] = m.props["CORRELATION_ID"]
 
     def work(self, link):
         self.flying = {}

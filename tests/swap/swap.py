@@ -18,7 +18,7 @@ from tests import harness
 from tests.harness import HANG, case, cluster, conf_files, free_port, guarded, remoting, wait_for
 from tests.harness.guarded import ADMIN, APP, done
 
-RELOAD, PLUGIN_STATUS, ASK_VERSION, CRASH, COUNT, CHECK_BACK = 9006, 9007, 4711, 4712, 4713, 39
+ASK_VERSION, CRASH, COUNT = 4711, 4712, 4713
 NOT_FOUND, RETRY, NO_FILTER = 19, 20, 27
 SWAP = {"plugin": "test.swap"}
 
@@ -92,10 +92,10 @@ class Broker(Swapping, harness.Broker):
     def reload(self, **slots):
         self.slots.update(slots)
         self.argv()
-        return json.loads(done(self.call(RELOAD)).body)
+        return json.loads(done(self.call(remoting.RELOAD)).body)
 
     def running(self, slot):
-        return [p for p in json.loads(done(self.call(PLUGIN_STATUS)).body)["plugins"] if p["slot"] == slot]
+        return [p for p in json.loads(done(self.call(remoting.PLUGIN_STATUS)).body)["plugins"] if p["slot"] == slot]
 
     def versions(self, slot):
         return [p["version"] for p in self.running(slot) if p["id"] == "test.swap"]
@@ -256,7 +256,7 @@ def filters(ctx):
         assert pulled(c) == [b"b"]
         with broker.client() as parked:
             waiting = parked.start(remoting.PULL, pull_fields(2, "y", "TAG", suspend_ms=HANG * 1000))
-            done(parked.call(28))
+            done(parked.call(remoting.RUNTIME_INFO))
             assert broker.reload(filter=[sql, SWAP])["not_applied"] == []
             send(c, "c", TAGS="x"), send(c, "d", TAGS="y")
             assert [r.body for r in remoting.records(done(parked.wait(waiting)).body)] == [b"d"]
@@ -276,7 +276,7 @@ def transaction_check(ctx):
         done(c.call(remoting.SEND, header, b"half"))
         broker.config["txn_check"] = SWAP
         assert "txn_check" in broker.reload()["applied"]
-        assert c.read().code == CHECK_BACK
+        assert c.read().code == remoting.CHECK_BACK
 
 
 @case("services")
@@ -338,22 +338,22 @@ def access_control(ctx):
     accounts.write_text(guarded.ACCOUNTS)
     acl = shutil.copy(bundled("tenon.auth.acl"), broker.plugins)
     broker.reload(interceptor=[{"plugin": "tenon.auth.acl", "options": {"file": str(accounts)}}])
-    for code in (RELOAD, PLUGIN_STATUS):
+    for code in (remoting.RELOAD, remoting.PLUGIN_STATUS):
         guarded.refused(broker.call(code))
     with guarded.Caller(broker.port, ADMIN) as admin, guarded.Caller(broker.port, APP) as app:
-        done(app.call(46))
-        done(admin.call(51, {"accessKey": APP[0]}))
+        done(app.call(remoting.CHECK_CLIENT))
+        done(admin.call(remoting.DELETE_ACCOUNT, {"accessKey": APP[0]}))
         os.utime(acl, (1, 1))
         result = broker.plugin_tool("reload", "--access-key", ADMIN[0], "--secret-key", ADMIN[1])
         assert (result.returncode, result.stdout.split()) == (0, ["applied", "interceptor.0"]), result
-        guarded.refused(app.call(46))
+        guarded.refused(app.call(remoting.CHECK_CLIENT))
         accounts.write_text(guarded.ACCOUNTS)  # the operator goes back to the first file
         os.utime(acl, (2, 2))
         assert broker.plugin_tool("reload", "--access-key", ADMIN[0], "--secret-key", ADMIN[1]).returncode == 0
-        done(app.call(46))
+        done(app.call(remoting.CHECK_CLIENT))
     broker.slots["interceptor"] = []
     assert "a reload never removes access control" in broker.hang_up(), broker.output()
-    guarded.refused(broker.call(PLUGIN_STATUS))
+    guarded.refused(broker.call(remoting.PLUGIN_STATUS))
 
 
 @case("interceptor-state")

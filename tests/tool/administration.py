@@ -76,11 +76,11 @@ def group_changes(ctx):
     site = Site(ctx)
 
     def settings():
-        return remoting.java_json(site.broker.call(201).body.decode())["subscriptionGroupTable"]["g"]
+        return remoting.java_json(site.broker.call(remoting.ALL_GROUPS).body.decode())["subscriptionGroupTable"]["g"]
 
     assert (
         site.broker.call(
-            200,
+            remoting.UPDATE_GROUP,
             {},
             json.dumps(
                 {

@@ -1,6 +1,7 @@
 """bench send: automatic batching, the open loop, and the time to a listener."""
 
 from tests import harness
+from tests.harness import remoting
 from tests.tool.support import Site
 
 case = harness.case
@@ -14,7 +15,7 @@ def auto_batch(ctx):
     result = site.json(*SMALL, "-t", "T", "--auto-batch", "-w", 200, "-n", 3000, "--warmup", 0)
     assert (result["messages"], result["errors"], result["not_ok"], result["auto_batch"]) == (3000, 0, 0, True)
     with site.broker.client() as c:
-        assert c.offset(30, "T", 0) + c.offset(30, "T", 1) == 3000
+        assert c.offset(remoting.MAX_OFFSET, "T", 0) + c.offset(remoting.MAX_OFFSET, "T", 1) == 3000
     assert (
         site.json(*SMALL, "--auto-batch", "--linger", "50ms", "-c", 1, "-w", 1, "-n", 3, "--warmup", 0)["p50_us"]
         >= 50_000

@@ -17,7 +17,6 @@ from tests.tool.support import Site, cluster, remoting, rows, run, wait_for
 
 case = harness.case
 SHOP = (Path(__file__).parents[1] / "fuzz/corpus/definitions/shop.toml").read_text(encoding="utf-8")
-ALL_OFFSETS = 43
 ONLY_ADMIN = f"accounts:\n- {{accessKey: {ADMIN[0]}, secretKey: {ADMIN[1]}, admin: true}}\n"
 
 
@@ -62,7 +61,7 @@ class GuardedSite(Site):
 
 
 def send_as(broker, account):
-    return broker.ask(account, 310, remoting.Client.send_header("Orders", 3), b"m")
+    return broker.ask(account, remoting.SEND, remoting.Client.send_header("Orders", 3), b"m")
 
 
 @case("definitions-apply")
@@ -251,12 +250,13 @@ def raft_group_comes_and_goes(ctx):
     done(send_as(group[old], APP))
     send(group[old], ["m"], "Orders", 3)
     commit(group[old], "billing", "Orders", 3, 1)
-    refused(group[old].ask(APP, 9025, {"draining": "true"}))
+    refused(group[old].ask(APP, remoting.SET_DRAINING, {"draining": "true"}))
     site("broker", "drain", "broker-b")
     group.settle()
     followers = [group[i] for i in group.followers()]
     wait_for(
-        "the offset has spread", lambda: all(b"Orders@billing" in node.call(ALL_OFFSETS).body for node in followers)
+        "the offset has spread",
+        lambda: all(b"Orders@billing" in node.call(remoting.ALL_OFFSETS).body for node in followers),
     )
     wait_reported(followers)
     group[old].kill()
@@ -298,8 +298,8 @@ def settings_of(broker):
         return {name: {k: v for k, v in entry.items() if v != {}} for name, entry in entries.items()}
 
     return {
-        "topics": table(21, "topicConfigTable"),
-        "groups": table(201, "subscriptionGroupTable"),
+        "topics": table(remoting.ALL_TOPICS, "topicConfigTable"),
+        "groups": table(remoting.ALL_GROUPS, "subscriptionGroupTable"),
         "accounts": [json.loads(done(broker.call(code)).body or "[]") for code in (3005, 3010)],
     }
 
@@ -398,7 +398,7 @@ def export_to_an_empty_cluster(ctx):
         "retryQueueNums": 2,
         "groupRetryPolicy": {"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [100, 2000]}},
     }
-    done(a.call(200, body=json.dumps(group).encode()))
+    done(a.call(remoting.UPDATE_GROUP, body=json.dumps(group).encode()))
     exported = source("export")
     assert exported.err == "" and "%RETRY%rare" not in exported.out, exported.err
     secrets = {user["password_env"]: "secret" for user in tomllib.loads(exported.out)["users"].values()}

@@ -128,7 +128,7 @@ def drain_counts_everything(ctx):
     commit(b, "pulls", "T", 0, 0)  # broker-a has no offset of it
     with a.client() as c:
         for level in (1, 2, -1):
-            ok(c.call(36, {"offset": first, "group": "pulls", "delayLevel": level}))
+            ok(c.call(remoting.SEND_BACK, {"offset": first, "group": "pulls", "delayLevel": level}))
         ok(c.send("T", b"delayed", 0, {"DELAY": 2}))
         ok(c.send("T", b"scheduled", 0, {"TIMER_DELAY_SEC": 3600}))
         half = ok(c.send("T", b"half", 0, {"TRAN_MSG": "true", "PGROUP": "p"}))
@@ -156,7 +156,7 @@ def drain_counts_everything(ctx):
     site("dlq", "discard", "pulls", "--all")
     ok(
         a.call(
-            37,
+            remoting.END_TRANSACTION,
             {
                 "producerGroup": "p",
                 "tranStateTableOffset": 0,
@@ -222,11 +222,13 @@ def unknown_is_not_drained(ctx):
 def drain_needs_every_member(ctx):
     """The name server stands in for a slave that knows no drain."""
     site = Site(ctx)
-    cluster = remoting.java_json(site.namesrv.call(106).body.decode())["brokerAddrTable"]["broker-a"]["cluster"]
+    cluster = remoting.java_json(site.namesrv.call(remoting.CLUSTER_INFO).body.decode())["brokerAddrTable"]["broker-a"][
+        "cluster"
+    ]
     with site.namesrv.client() as c:
         ok(
             c.call(
-                103,
+                remoting.REGISTER_BROKER,
                 {
                     "clusterName": cluster,
                     "brokerName": "broker-a",
@@ -286,7 +288,7 @@ def groups_that_read_elsewhere(ctx):
     for topic in ("T", "Other"):
         site("topic", "create", topic, "--queues", 2)
     failed = position(send(a, range(3), queue=1)[0])
-    ok(a.call(36, {"offset": failed, "group": "failing", "delayLevel": 1}))
+    ok(a.call(remoting.SEND_BACK, {"offset": failed, "group": "failing", "delayLevel": 1}))
     wait_for("the retry", lambda: site.json("topic", "show", "%RETRY%failing", code=None).get("messages") == 1)
     commit(a, "done", "T", 1, 3)
     commit(a, "done", "%RETRY%failing", 0, 1)
@@ -298,7 +300,7 @@ def groups_that_read_elsewhere(ctx):
             {"groupName": group, "messageModel": "CLUSTERING", "subscriptionDataSet": [subscription]}
             for group in ("pulls", "pops")
         ]
-        ok(c.call(34, body=json.dumps({"clientID": "c", "consumerDataSet": members}).encode()))
+        ok(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": "c", "consumerDataSet": members}).encode()))
         site("broker", "drain", "broker-a", "--force")
         wait_left(site, {("lag", "T", "pulls"): 2, ("in-flight", "T", "pops"): 3, ("retries", "%RETRY%failing", ""): 1})
         said = site("topic", "create", "T", "--queues", 1, *AT_ONCE).err
@@ -370,7 +372,7 @@ def broadcasting(ctx):
     member = {"groupName": "all", "messageModel": "BROADCASTING", "subscriptionDataSet": [subscription]}
     with a.client() as fast, a.client() as slow:
         for name, c in (("fast", fast), ("slow", slow)):
-            ok(c.call(34, body=json.dumps({"clientID": name, "consumerDataSet": [member]}).encode()))
+            ok(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": name, "consumerDataSet": [member]}).encode()))
         wait_for("one has read them", lambda: fast.pull("T", 1, 0, group="all").ext.get("nextBeginOffset") == "3")
         site("broker", "drain", "broker-a", "--force")
         site("broker", "drain", "broker-a", "--status", *AT_ONCE, code=1)

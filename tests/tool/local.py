@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import sanitizers
+from tests.harness import remoting, sanitizers
 from tests.tool.support import HANG, Site, cluster, environment, run
 
 case = harness.case
@@ -142,7 +142,7 @@ def server_logs(ctx):
         }
         with broker.client() as c:  # a connection that changes its id is logged with both
             assert all(
-                c.call(34, {}, json.dumps(dict(heartbeat, clientID=name)).encode()).code == 0
+                c.call(remoting.HEARTBEAT, {}, json.dumps(dict(heartbeat, clientID=name)).encode()).code == 0
                 for name in ("first", forged)
             )
         broker.wait_logged("forged")

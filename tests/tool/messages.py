@@ -12,6 +12,7 @@ import time
 import zlib
 
 from tests import harness
+from tests.harness import remoting
 from tests.tool.support import HANG, Site, next_millisecond, rows, wait_for
 
 case = harness.case
@@ -98,7 +99,7 @@ def text_stays_text(ctx):
         "the index",
         lambda: (
             site.broker.call(
-                12, {"topic": "T", "key": "k", "maxNum": 1, "beginTimestamp": 0, "endTimestamp": 1 << 62}
+                remoting.QUERY, {"topic": "T", "key": "k", "maxNum": 1, "beginTimestamp": 0, "endTimestamp": 1 << 62}
             ).code
             == 0
         ),
@@ -151,7 +152,7 @@ def text_stays_text(ctx):
         }
     )
     with site.broker.client() as c:
-        assert c.call(34, {}, heartbeat.encode()).code == 0
+        assert c.call(remoting.HEARTBEAT, {}, heartbeat.encode()).code == 0
         shown = site("group", "show", "g").out
     assert shown.count(r"\nbroker-a:0") == 3 and shown.replace("\n", "").isprintable(), shown
 
@@ -256,7 +257,9 @@ def dead_letters(ctx):
     assert "never consumed" in site("dlq", "list", "typo", code=1).err
     for message in got:
         assert (
-            site.broker.call(36, {"group": "g", "offset": int(message["offset_id"][-16:], 16), "delayLevel": -1}).code
+            site.broker.call(
+                remoting.SEND_BACK, {"group": "g", "offset": int(message["offset_id"][-16:], 16), "delayLevel": -1}
+            ).code
             == 0
         )
     wait_for("the route", lambda: "%DLQ%g" in site.json("topic", "list"))

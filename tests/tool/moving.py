@@ -16,7 +16,6 @@ from tests.tool.support import Site, cluster, remoting, wait_for
 
 case = harness.case
 TIMER = "rmq_sys_wheel_timer"
-RECALL, WITHDRAW_SCHEDULED, WITHDRAW_DELAYED, READ_OUTBOX, ACCEPT = 370, 9095, 9096, 9097, 9098
 SETTINGS = {"send": {"message_delay_level": "1s 1h"}, "timer": {"recall_message": True}}
 CONFIG, RESUMING = (
     {**SETTINGS, "feature": [{"plugin": "tenon.feature.timer", "options": {"resume_move_after": after}}]}
@@ -64,7 +63,7 @@ def withdraw(broker, topics=b"T"):
     """What a tool has done that is killed right afterwards. Returns how many messages are on their way."""
     return sum(
         int(patiently(broker, code, {"target": "broker-b"}, topics).ext["withdrawn"])
-        for code in (WITHDRAW_DELAYED, WITHDRAW_SCHEDULED)
+        for code in (remoting.WITHDRAW_DELAYED, remoting.WITHDRAW_SCHEDULED)
     )
 
 
@@ -81,9 +80,14 @@ def every_kind(ctx):
     put(a, "gone-too", LEVEL_OF_AN_HOUR, "Gone")
     sent = {name: put(a, name, IN_AN_HOUR, queue=3) for name in ("scheduled", "recalled", "by-handle", "by-key")}
     put(a, "delayed", LEVEL_OF_AN_HOUR)
-    ok(a.call(36, {"offset": position(send(a, ["retry"], UNIQ_KEY="retry")[0]), "group": "g", "delayLevel": 2}))
+    ok(
+        a.call(
+            remoting.SEND_BACK,
+            {"offset": position(send(a, ["retry"], UNIQ_KEY="retry")[0]), "group": "g", "delayLevel": 2},
+        )
+    )
     commit(a, "g", "T", 0, 1)
-    ok(patiently(a, RECALL, {"topic": "T", "recallHandle": sent["recalled"].ext["recallHandle"]}))
+    ok(patiently(a, remoting.RECALL, {"topic": "T", "recallHandle": sent["recalled"].ext["recallHandle"]}))
     site("topic", "delete", "Gone")
     site("topic", "create", "Gone")
     moved = {"scheduled", "by-handle", "by-key", "delayed", "retry"}
@@ -111,9 +115,9 @@ def every_kind(ctx):
     site("broker", "drain", "broker-a")  # the crash may have taken the last confirmation
     wait_left(site, {("scheduled", "", ""): 1})
     handle = {"topic": "T", "recallHandle": sent["by-handle"].ext["recallHandle"]}
-    wait_for("the old place tells", lambda: "has moved to broker-b" in a.call(RECALL, handle).remark)
-    patiently(b, RECALL, handle)
-    assert b.call(RECALL, {**handle, "recallHandle": sent["recalled"].ext["recallHandle"]}).code == 604
+    wait_for("the old place tells", lambda: "has moved to broker-b" in a.call(remoting.RECALL, handle).remark)
+    patiently(b, remoting.RECALL, handle)
+    assert b.call(remoting.RECALL, {**handle, "recallHandle": sent["recalled"].ext["recallHandle"]}).code == 604
     assert "moved here from broker-a" in site("trace", "by-key").out
     assert site("waiting", "recall", "by-key").out == "1 message recalled\n"
     b.create_topic("Lonely", 1)
@@ -133,7 +137,9 @@ def taken_up_again(ctx):
     put(a, "second", LEVEL_OF_AN_HOUR)
     wait_waiting(site, "broker-a", {"first", "second"})
     assert withdraw(a) == 2
-    assert patiently(b, ACCEPT, body=patiently(a, READ_OUTBOX).body).ext["accepted"] == "2"  # a is not told
+    assert (
+        patiently(b, remoting.ACCEPT_MOVED, body=patiently(a, remoting.READ_OUTBOX).body).ext["accepted"] == "2"
+    )  # a is not told
 
     for topic in ("Lost", "Gone", "T"):
         put(a, "for-" + topic, LEVEL_OF_AN_HOUR, topic)
@@ -141,7 +147,7 @@ def taken_up_again(ctx):
     assert withdraw(a, b"T\nGone\nLost") == 3
     site("topic", "delete", "Gone")
     site("topic", "create", "Gone")
-    ok(b.call(215, {"topic": "Lost"}))
+    ok(b.call(remoting.DELETE_TOPIC, {"topic": "Lost"}))
     for broker in (a, b):
         broker.kill()
         broker.start()
@@ -227,7 +233,7 @@ def fail_over(ctx):
     put(old, "delayed", LEVEL_OF_AN_HOUR)
     wait_waiting(site, "broker-a", {"stays", "scheduled", "delayed"})
     assert withdraw(old) == 2
-    patiently(site.broker, ACCEPT, body=patiently(old, READ_OUTBOX).body)
+    patiently(site.broker, remoting.ACCEPT_MOVED, body=patiently(old, remoting.READ_OUTBOX).body)
     group.settle()
     old.kill()
     group.leader()

@@ -87,14 +87,14 @@ class Site:
                 assert c.send(topic, body, i % queues).code == 0
 
     def committed(self, group, topic):
-        table = remoting.java_json(self.broker.call(43).body.decode())["offsetTable"]
+        table = remoting.java_json(self.broker.call(remoting.ALL_OFFSETS).body.decode())["offsetTable"]
         return sum(table.get(f"{topic}@{group}", {}).values())
 
     def retried(self, group):
         """Messages that wait for a retry, or have had one."""
         with self.broker.client() as c:
             return sum(
-                max(c.offset(30, topic, queue), 0)
+                max(c.offset(remoting.MAX_OFFSET, topic, queue), 0)
                 for topic, queue in [("%RETRY%" + group, 0), *(("SCHEDULE_TOPIC_XXXX", q) for q in range(18))]
             )
 

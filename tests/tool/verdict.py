@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from tests import harness
-from tests.harness import guarded
+from tests.harness import guarded, remoting
 from tests.harness.guarded import APP, done, refused
 from tests.harness.pop_client import send
 from tests.harness.web import ADMIN, PEER, serve
@@ -99,7 +99,7 @@ def on_definitions(ctx):
     site("cluster", "status", "--strict")
     wait_verdict(site, web)
     assert not any(web.scrape().all("tenon_rejections_total")), "the check itself raises no alarm"
-    done(lacking.call(25, body=b"autoCreateTopicEnable=false"))
+    done(lacking.call(remoting.UPDATE_CONFIG, body=b"autoCreateTopicEnable=false"))
     site.broker.create_topic("Wide", 6)
     web.v1("groups/set", group="patient", retry_max=3, broker="broker-a")
     wait_verdict(

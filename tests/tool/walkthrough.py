@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from tests import harness
+from tests.harness.remoting import RUNTIME_INFO
 from tests.tool.support import HANG, cluster, environment, program, remoting, wait_for
 
 PAGES = ("walkthrough", "sending", "consuming", "delays-and-transactions", "consuming/canary", "migrating/kafka")
@@ -62,7 +63,7 @@ class Terminal:
 
     def dispatched(self):
         with remoting.Client(self.broker, HANG) as c:
-            return remoting.java_json(c.call(28).body.decode())["table"]["dispatchBehindBytes"] == "0"
+            return remoting.java_json(c.call(RUNTIME_INFO).body.decode())["table"]["dispatchBehindBytes"] == "0"
 
     def output_of(self, command):
         if command == "tenon dev":  # without its log, which warns of a slow or small machine

@@ -15,7 +15,8 @@ from collections.abc import Iterator
 from tests.bench.common import Failure, clusters
 from tests.bench.compare.machine import cpu_seconds
 from tests.harness import remoting
-from tests.harness.pop_client import ACK, FULL, NOTHING, POP, ok
+from tests.harness.pop_client import FULL, NOTHING, ok
+from tests.harness.remoting import ACK, HEARTBEAT, MAX_OFFSET, POP, PULL, QUERY_OFFSET, UPDATE_OFFSET
 
 from . import costs
 from .results import Figure, Figures, count
@@ -62,10 +63,10 @@ def pop_fields(names: dict, wait_ms: int = POLL_MS) -> dict:
 def catch_up(site: RemotingSite, subscriptions: list[dict]) -> list[dict]:
     """Reads the last message of each queue and commits its end. Returns the pulls that wait for the next."""
     asked = queues_of([{"topic": f"T{i}"} for i in range(site.topics["T"])])
-    responses = site.call_all(remoting.MAX_OFFSET, asked)
+    responses = site.call_all(MAX_OFFSET, asked)
     ends = {(q["topic"], q["queueId"]): int(response.ext["offset"]) for q, response in zip(asked, responses)}
     pulls = [pull_fields(q, ends[q["topic"], q["queueId"]], COMMIT | SUSPEND) for q in queues_of(subscriptions)]
-    site.call_all(remoting.PULL, ({**pull, "queueOffset": pull["queueOffset"] - 1} for pull in pulls))
+    site.call_all(PULL, ({**pull, "queueOffset": pull["queueOffset"] - 1} for pull in pulls))
     return pulls
 
 
@@ -87,7 +88,7 @@ def waiting(site: RemotingSite, code: int, requests: list[dict], each: int) -> I
 def rejected(clients: list[remoting.Client]) -> int:
     """Counts the requests that the broker did not let wait. A further request on each connection collects them."""
     for at in range(0, len(clients), 200):
-        calls = {c: c.start(remoting.MAX_OFFSET, {"topic": "T0", "queueId": 0}) for c in clients[at : at + 200]}
+        calls = {c: c.start(MAX_OFFSET, {"topic": "T0", "queueId": 0}) for c in clients[at : at + 200]}
         for c, call in calls.items():
             ok(c.wait(call))
     responses = [response for c in clients for response in c.early.values() if response.code != NOTHING]
@@ -112,9 +113,9 @@ def memory(site: RemotingSite) -> Figures:
     groups = site.scaled(GROUPS)
     subscriptions = subscribe(site, groups, 5)
     site.add_topics([f"%RETRY%G{i}" for i in range(groups)], 1)  # Heartbeats would create them one by one.
-    with waiting(site, remoting.PULL, catch_up(site, subscriptions), QUEUES) as clients:
+    with waiting(site, PULL, catch_up(site, subscriptions), QUEUES) as clients:
         for i, c in enumerate(clients):
-            ok(c.call(remoting.HEARTBEAT, {}, heartbeat(subscriptions[i - i % 5 : i - i % 5 + 5], i)))
+            ok(c.call(HEARTBEAT, {}, heartbeat(subscriptions[i - i % 5 : i - i % 5 + 5], i)))
         yield count("memory before a scrape, MB", costs.memory_mb(site.pid))
         times = []
         for _ in range(3):
@@ -131,7 +132,7 @@ def memory(site: RemotingSite) -> Figures:
 
 def limits(site: RemotingSite) -> Figures:
     subscriptions = subscribe(site, site.scaled(GROUPS), 7)
-    with waiting(site, remoting.PULL, catch_up(site, subscriptions), 7 * QUEUES) as clients:
+    with waiting(site, PULL, catch_up(site, subscriptions), 7 * QUEUES) as clients:
         yield count("pulls rejected", rejected(clients))
     series = re.findall(rb'\nrocketmq_messages_out_total\{[^}]*consumer_group="G\d', site.scrape())
     yield count("subscriptions without a rate in the metrics", len(subscriptions) - len(series))
@@ -218,10 +219,10 @@ def pair(site: RemotingSite) -> Figures:
     def commit() -> None:
         nonlocal offset
         offset += 1
-        master.start(remoting.UPDATE_OFFSET, {**busy, "commitOffset": offset}, flag=ONE_WAY)
+        master.start(UPDATE_OFFSET, {**busy, "commitOffset": offset}, flag=ONE_WAY)
 
     def is_replicated() -> bool:
-        return replica.call(remoting.QUERY_OFFSET, busy).ext.get("offset") == str(offset)
+        return replica.call(QUERY_OFFSET, busy).ext.get("offset") == str(offset)
 
     with site.client() as master, remoting.Client(site.addresses[1]) as replica:
         for groups in (site.scaled(GROUPS / 10), site.scaled(GROUPS, 2)):

@@ -20,6 +20,7 @@ from tests.bench.common import Failure, clusters, run, say
 from tests.bench.compare import kafka
 from tests.harness import remoting
 from tests.harness.pop_client import ok
+from tests.harness.remoting import MAX_OFFSET, UPDATE_GROUPS, UPDATE_TOPICS
 
 from . import costs
 
@@ -27,7 +28,6 @@ QUEUES = 8  # of a topic
 JAVA_VERSION = "5.5.0"
 HEAP = ["-Xms1g", "-Xmx2g"]
 PATIENCE = 600  # seconds
-CREATE_TOPICS, CREATE_GROUPS = 18, 225
 PROBES = "DefaultCluster"  # Every broker has this topic.
 NODES = {"alone": 1, "pair": 2, "raft": 3}
 
@@ -186,11 +186,11 @@ class RemotingSite(Site):
     def add_topics(self, names: list[str], queues: int) -> None:
         configs = [{"topicName": name, "readQueueNums": queues, "writeQueueNums": queues, "perm": 6} for name in names]
         with self.client() as c:
-            ok(c.call(CREATE_TOPICS, {}, json.dumps({"topicConfigList": configs}).encode()))
+            ok(c.call(UPDATE_TOPICS, {}, json.dumps({"topicConfigList": configs}).encode()))
 
     def add_groups(self, names: list[str]) -> None:
         with self.client() as c:
-            ok(c.call(CREATE_GROUPS, {}, json.dumps({"groupConfigList": [{"groupName": n} for n in names]}).encode()))
+            ok(c.call(UPDATE_GROUPS, {}, json.dumps({"groupConfigList": [{"groupName": n} for n in names]}).encode()))
 
     def find_master(self) -> None:
         def takes_sends() -> bool:
@@ -212,7 +212,7 @@ class RemotingSite(Site):
     def wait_until_readable(self) -> None:
         with self.client() as c:
             last = int(ok(c.send(PROBES, b"probe", 0)).ext["queueOffset"])
-            clusters.wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, PROBES, 0) > last, PATIENCE, 0.005)
+            clusters.wait_for("the dispatch", lambda: c.offset(MAX_OFFSET, PROBES, 0) > last, PATIENCE, 0.005)
 
     def scrape(self) -> bytes:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))

@@ -8,18 +8,19 @@ import subprocess
 from tests.harness import HANG, case, guarded, remoting, wait_for
 from tests.harness.guarded import ACCOUNTS, ADMIN, APP, OTHER, done, refusal, refused
 
-UPDATE, DELETE, VERSION, WHITE_LIST, LIST, PROBE = 50, 51, 52, 53, 54, 46
 HEAD = "accounts:\n- accessKey: admin-key\n  secretKey: admin-secret\n  admin: true\n- accessKey: app-key\n"
 
 
 def accounts_of(broker):
-    return {a["accessKey"]: a for a in json.loads(done(broker.ask(ADMIN, LIST)).body)["plainAccessConfigs"]}
+    return {
+        a["accessKey"]: a for a in json.loads(done(broker.ask(ADMIN, remoting.ALL_ACCOUNTS)).body)["plainAccessConfigs"]
+    }
 
 
 def load(broker, text):
     """The error with which the broker refuses this file, or None. A command reads the file first."""
     broker.write(text)
-    answer = broker.ask(ADMIN, DELETE, {"accessKey": "no-such-key"})
+    answer = broker.ask(ADMIN, remoting.DELETE_ACCOUNT, {"accessKey": "no-such-key"})
     return answer.remark if answer.code else None
 
 
@@ -49,7 +50,7 @@ def file_forms(ctx):
             "defaultTopicPerm": "PUB|SUB",
             "topicPerms": ["Orders=DENY"],
         }
-        done(broker.ask((APP[0], secret), PROBE))
+        done(broker.ask((APP[0], secret), remoting.CHECK_CLIENT))
 
 
 @case("acl-file-errors")
@@ -90,7 +91,7 @@ def file_errors(ctx):
     ]:
         error = load(broker, text)
         assert error and f"{broker.file}, {cause}" in error and "hidden" not in error, (text, error)
-        done(broker.ask(APP, PROBE))
+        done(broker.ask(APP, remoting.CHECK_CLIENT))
     assert "hidden" not in broker.output()
     for server in (guarded.Broker(ctx), guarded.NameServer(ctx)):
 
@@ -123,22 +124,24 @@ def addresses(ctx):
         "::1,fd00::1-ff:*": "0000",
         "": "0000",
     }.items():
-        done(broker.ask(ADMIN, WHITE_LIST, {"globalWhiteAddrs": pattern}))
-        assert "".join(str(int(broker.ask(None, 21, source=s).code == 0)) for s in sources) == admitted, pattern
-    done(broker.ask(ADMIN, UPDATE, {"accessKey": APP[0], "whiteRemoteAddress": "127.0.0.2"}))
+        done(broker.ask(ADMIN, remoting.WHITE_LIST, {"globalWhiteAddrs": pattern}))
+        assert (
+            "".join(str(int(broker.ask(None, remoting.ALL_TOPICS, source=s).code == 0)) for s in sources) == admitted
+        ), pattern
+    done(broker.ask(ADMIN, remoting.PUT_ACCOUNT, {"accessKey": APP[0], "whiteRemoteAddress": "127.0.0.2"}))
     unsigned = (APP[0], "no-secret-at-hand")
-    refused(broker.ask(unsigned, PROBE), "Check signature failed")
+    refused(broker.ask(unsigned, remoting.CHECK_CLIENT), "Check signature failed")
     with broker.caller(unsigned, source="127.0.0.2") as c:
         done(c.send("Orders", b"x"))
         refused(c.send("Other", b"x"), "topic:Other")
-        refused(c.call(LIST), "Need admin permission")
+        refused(c.call(remoting.ALL_ACCOUNTS), "Need admin permission")
 
 
 @case("acl-reload")
 def reload(ctx):
     """A changed file applies to open connections of both servers; a broken or missing one is reported once and changes
     nothing."""
-    for server, code in ((guarded.Broker(ctx).start(), PROBE), (guarded.NameServer(ctx).start(), 206)):
+    for server, code in ((guarded.Broker(ctx).start(), remoting.CHECK_CLIENT), (guarded.NameServer(ctx).start(), 206)):
         with server.caller(APP) as app:
             done(app.call(code))
             server.write(ACCOUNTS + "  admin: [\n")
@@ -157,7 +160,7 @@ def reload_later(ctx):
     """A revocation is not lost if the server has no file descriptor left when it notices the change."""
     server = guarded.NameServer(ctx).start()
     with server.caller(APP) as app:
-        done(app.call(206))
+        done(app.call(remoting.NAMESRV_TOPICS))
         limits = resource.prlimit(server.pid, resource.RLIMIT_NOFILE)
         resource.prlimit(
             server.pid, resource.RLIMIT_NOFILE, (3, limits[1])
@@ -165,7 +168,7 @@ def reload_later(ctx):
         server.write(ACCOUNTS.replace("app-secret", "new-secret"))
         server.wait_logged("the accounts stay as they were")
         resource.prlimit(server.pid, resource.RLIMIT_NOFILE, limits)
-        wait_for("the old secret is refused", lambda: refusal(app.call(206)))
+        wait_for("the old secret is refused", lambda: refusal(app.call(remoting.NAMESRV_TOPICS)))
 
 
 @case("acl-commands")
@@ -180,7 +183,7 @@ def commands(ctx):
     done(
         broker.ask(
             ADMIN,
-            UPDATE,
+            remoting.PUT_ACCOUNT,
             {
                 "accessKey": new[0],
                 "secretKey": new[1],
@@ -190,18 +193,18 @@ def commands(ctx):
             },
         )
     )
-    done(broker.ask(ADMIN, UPDATE, {"accessKey": new[0], "topicPerms": "Other=PUB"}))
-    done(broker.ask(ADMIN, DELETE, {"accessKey": OTHER[0]}))
+    done(broker.ask(ADMIN, remoting.PUT_ACCOUNT, {"accessKey": new[0], "topicPerms": "Other=PUB"}))
+    done(broker.ask(ADMIN, remoting.DELETE_ACCOUNT, {"accessKey": OTHER[0]}))
     text = target.read_text()
     for code, fields, failure in [
-        (DELETE, {"accessKey": OTHER[0]}, 0),
-        (UPDATE, {"accessKey": new[0], "topicPerms": "Other=PUB"}, 0),
-        (UPDATE, {"accessKey": "without-secret"}, 209),
-        (UPDATE, {"accessKey": new[0], "topicPerms": "Other=ALL"}, 209),
-        (UPDATE, {"accessKey": new[0], "secretKey": "two\nlines"}, 209),
-        (DELETE, {}, 210),
-        (WHITE_LIST, {"globalWhiteAddrs": "localhost"}, 211),
-        (WHITE_LIST, {"globalWhiteAddrs": "*", "aclFileFullPath": "/other.yml"}, 211),
+        (remoting.DELETE_ACCOUNT, {"accessKey": OTHER[0]}, 0),
+        (remoting.PUT_ACCOUNT, {"accessKey": new[0], "topicPerms": "Other=PUB"}, 0),
+        (remoting.PUT_ACCOUNT, {"accessKey": "without-secret"}, 209),
+        (remoting.PUT_ACCOUNT, {"accessKey": new[0], "topicPerms": "Other=ALL"}, 209),
+        (remoting.PUT_ACCOUNT, {"accessKey": new[0], "secretKey": "two\nlines"}, 209),
+        (remoting.DELETE_ACCOUNT, {}, 210),
+        (remoting.WHITE_LIST, {"globalWhiteAddrs": "localhost"}, 211),
+        (remoting.WHITE_LIST, {"globalWhiteAddrs": "*", "aclFileFullPath": "/other.yml"}, 211),
     ]:
         assert broker.ask(ADMIN, code, fields).code == failure, fields
     assert target.read_text() == text and broker.file.is_symlink() and stat.S_IMODE(target.stat().st_mode) == 0o640
@@ -209,14 +212,17 @@ def commands(ctx):
         if restarted:
             broker.kill()
             broker.start()
-        refused(broker.ask(OTHER, PROBE), "No acl config for other-key")
+        refused(broker.ask(OTHER, remoting.CHECK_CLIENT), "No acl config for other-key")
         with broker.caller(new) as c:
             done(c.send("Other", b"x"))
             refused(c.send("Orders", b"x"))
         assert accounts_of(broker)[new[0]]["groupPerms"] == ["g=SUB"]
-        assert json.loads(done(broker.ask(ADMIN, VERSION)).ext["version"])["counter"] == 3
-    assert b"aclEnable=true" in done(broker.ask(ADMIN, 26)).body
-    assert "aclEnable cannot be changed while the broker runs" in broker.ask(ADMIN, 25, {}, b"aclEnable=false").remark
+        assert json.loads(done(broker.ask(ADMIN, remoting.ACCOUNTS_VERSION)).ext["version"])["counter"] == 3
+    assert b"aclEnable=true" in done(broker.ask(ADMIN, remoting.GET_CONFIG)).body
+    assert (
+        "aclEnable cannot be changed while the broker runs"
+        in broker.ask(ADMIN, remoting.UPDATE_CONFIG, {}, b"aclEnable=false").remark
+    )
 
 
 @case("acl-log")
@@ -226,8 +232,8 @@ def log(ctx):
         with server.caller(("line\nbreak" + "x" * 5000, "a-wrong-secret")) as c:
             for opaque in [c.start(1000 + n, remoting.Client.send_header(f"T{n}")) for n in range(500)]:
                 refused(c.wait(opaque), "No acl config for line?break")
-        server.ask(ADMIN, UPDATE, {"accessKey": "new-key", "secretKey": "new-secret", "admin": "perhaps"})
-        server.ask(ADMIN, UPDATE, {"accessKey": "new-key", "secretKey": "new-secret"})
+        server.ask(ADMIN, remoting.PUT_ACCOUNT, {"accessKey": "new-key", "secretKey": "new-secret", "admin": "perhaps"})
+        server.ask(ADMIN, remoting.PUT_ACCOUNT, {"accessKey": "new-key", "secretKey": "new-secret"})
         server.stop()
         output = server.output()
         assert (

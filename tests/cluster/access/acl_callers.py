@@ -3,7 +3,7 @@
 import json
 
 from tests import harness
-from tests.harness import HANG, free_port, guarded, merged, wait_for, web
+from tests.harness import HANG, free_port, guarded, merged, remoting, wait_for, web
 from tests.harness.guarded import ADMIN, APP, OTHER
 from tests.harness.pair import PATIENT, states, succeeds
 from tests.harness.raft_group import STEADY, Group, Node
@@ -105,7 +105,7 @@ def start_pair(ctx, mode, member=Member):
         member(ctx, namesrv, i, f"tenon.replication.{mode}", dict(PATIENT, allow_unprotected_port=True)).start()
         for i in (0, 1)
     )
-    wait_for("the slave follows", lambda: states(master) == ["in-sync"] and slave.call(46).code == 0)
+    wait_for("the slave follows", lambda: states(master) == ["in-sync"] and slave.call(remoting.CHECK_CLIENT).code == 0)
     return master, slave
 
 

@@ -4,11 +4,12 @@ import json
 from pathlib import Path
 
 from tests.harness import case, cluster, guarded, remoting, wait_for
-from tests.harness.guarded import ACCOUNTS, ADMIN, EXPLAIN, add_user, batch, done, entry, position, refusal, refused
+from tests.harness.guarded import ACCOUNTS, ADMIN, add_user, batch, done, entry, position, refusal, refused
+from tests.harness.remoting import EXPLAIN_ACCESS, QUERY, RELOAD, SEND_BACK, SEND_BATCH, VIEW
 
 LIGHT = {"storage": {"options": {"multi_dispatch": True}}}
 EVERYTHING = entry("Topic:*", "All"), entry("Group:*", "All")
-JOURNAL, SEND_BACK, RELOAD = "TENON_DLQ_JOURNAL", 36, 9006
+JOURNAL = "TENON_DLQ_JOURNAL"
 
 
 @case("acl-derived-names")
@@ -67,7 +68,9 @@ def names(ctx):
         for topic in allowed.split() + denied.split():
             told = json.loads(
                 done(
-                    broker.ask(ADMIN, EXPLAIN, {"username": user, "resource": "Topic:" + topic, "actions": action})
+                    broker.ask(
+                        ADMIN, EXPLAIN_ACCESS, {"username": user, "resource": "Topic:" + topic, "actions": action}
+                    )
                 ).body
             )
             answer = broker.ask(
@@ -114,7 +117,7 @@ def offsets(ctx):
                     code,
                 )
             if denied == "Sub":
-                refused(c.call(remoting.QUERY, {"topic": "Orders"}))
+                refused(c.call(QUERY, {"topic": "Orders"}))
 
 
 @case("acl-derived-journal")
@@ -129,7 +132,10 @@ def journal(ctx):
         for group in ("billing", "shown", "TOOLS_CONSUMER"):
             for code in (310, 325):
                 refused(c.call(code, c.send_header(JOURNAL, 0, {"TAGS": group}), b"{}"), group)
-            refused(c.call(320, c.send_header(JOURNAL, 0, batch=True), batch({"TAGS": "mine"}, {"TAGS": group})), group)
+            refused(
+                c.call(SEND_BATCH, c.send_header(JOURNAL, 0, batch=True), batch({"TAGS": "mine"}, {"TAGS": group})),
+                group,
+            )
         passed = {"consumerGroup": "tenon_cli_dlq", "queueId": 0, "commitOffset": 1}
         assert [
             refusal(c.call(code, {**passed, "topic": "%DLQ%" + group})) is None
@@ -156,11 +162,11 @@ def topic_of_a_feature(ctx):
 
     def check():
         with broker.caller(wide) as c:
-            refused(c.call(33, {"offset": order}))
+            refused(c.call(VIEW, {"offset": order}))
             refused(c.pull("AwaitingApproval", 0, 0))
         with broker.caller(approver) as c:
-            done(c.call(33, {"offset": other}))
-            refused(c.call(33, {"offset": order}), "Topic:Orders is denied")
+            done(c.call(VIEW, {"offset": other}))
+            refused(c.call(VIEW, {"offset": order}), "Topic:Orders is denied")
             assert [r.body for r in remoting.records(done(c.pull("AwaitingApproval", 0, 0)).body)] == [b"Other"]
 
     check()

@@ -8,7 +8,6 @@ import time
 from tests.harness import case, guarded, remoting, wait_for
 from tests.harness.guarded import ADMIN, APP, OTHER, WIDE, batch, done, heartbeat, position, refused
 
-SEND_BACK, END, CHECK_BACK, RUNNING_INFO, CONSUME_DIRECTLY, RECALL = 36, 37, 39, 307, 309, 370
 HALF = {"TRAN_MSG": "true", "PGROUP": "shop", "UNIQ_KEY": "T1"}
 
 
@@ -33,13 +32,16 @@ def fields(ctx):
     broker = guarded.Broker(ctx).with_topics()
     header = remoting.Client.send_header
     with broker.caller(OTHER) as c:
-        refused(c.call(310, {**header("Orders"), "topic": "Other"}, b"x"), "topic:Orders")
-        refused(c.call(10, {**header("Other"), "topic": "Orders"}, b"x"), "topic:Orders")
+        refused(c.call(remoting.SEND, {**header("Orders"), "topic": "Other"}, b"x"), "topic:Orders")
+        refused(c.call(remoting.SEND_V1, {**header("Other"), "topic": "Orders"}, b"x"), "topic:Orders")
         refused(c.send("%RETRY%billing", b"x", group="others"), "group:billing")
-        refused(c.call(208, {"consumerGroup": "others", "topic": "Other", "topicList": "Other;Orders"}), "topic:Orders")
-        done(c.call(208, {"consumerGroup": "others", "topicList": "Other;"}))
-        c.start(310, header("Orders"), b"one-way", flag=2)
-        mixed = [c.start(310, header(topic), b"x") for topic in ("Other", "Orders", "Other")]
+        refused(
+            c.call(remoting.CONSUME_STATS, {"consumerGroup": "others", "topic": "Other", "topicList": "Other;Orders"}),
+            "topic:Orders",
+        )
+        done(c.call(remoting.CONSUME_STATS, {"consumerGroup": "others", "topicList": "Other;"}))
+        c.start(remoting.SEND, header("Orders"), b"one-way", flag=2)
+        mixed = [c.start(remoting.SEND, header(topic), b"x") for topic in ("Other", "Orders", "Other")]
         assert [c.wait(opaque).code for opaque in mixed] == [0, 1, 0]
 
     def raw(fields_json, body=b"x"):
@@ -61,7 +63,7 @@ def fields(ctx):
     assert bodies(broker, "Orders") == [] and len(bodies(broker, "Other")) == 3
     query = {"topic": "Other", "key": "k", "maxNum": 1, "beginTimestamp": 0, "endTimestamp": 1}
     assert (
-        broker.ask(None, 12, {**guarded.signed(OTHER, query), "_UNIQUE_KEY_QUERY": "true"}).code == 22
+        broker.ask(None, remoting.QUERY, {**guarded.signed(OTHER, query), "_UNIQUE_KEY_QUERY": "true"}).code == 22
     )  # as old clients sign it
 
 
@@ -73,7 +75,7 @@ def properties(ctx):
     light = {"INNER_MULTI_DISPATCH": "%LMQ%orders"}
     with broker.caller(OTHER) as c:
         refused(c.send("Other", b"x", props=light), "topic:%LMQ%orders")
-        refused(c.call(325, c.send_header("Other", props=light), b"x"), "topic:%LMQ%orders")
+        refused(c.call(remoting.SEND_REPLY, c.send_header("Other", props=light), b"x"), "topic:%LMQ%orders")
         for code in (310, 320):
             refused(c.call(code, {**c.send_header("Other"), "m": "TRUE"}, batch({}, light)), "topic:%LMQ%orders")
             refused(c.call(code, c.send_header("Other", props=light, batch=True), batch({})), "topic:%LMQ%orders")
@@ -82,7 +84,7 @@ def properties(ctx):
     with broker.caller(WIDE) as c:
         own = position(c.send("Other", b"for the light queue", props=light))
         refused(
-            c.call(SEND_BACK, {"offset": own, "group": "g\x02REAL_TOPIC\x01Orders", "delayLevel": 1}),
+            c.call(remoting.SEND_BACK, {"offset": own, "group": "g\x02REAL_TOPIC\x01Orders", "delayLevel": 1}),
             "group:g?REAL_TOPIC?Orders",
         )
     with broker.caller(APP) as c:
@@ -90,7 +92,7 @@ def properties(ctx):
         assert [r.body for r in remoting.records(done(c.pull("%LMQ%orders", 0, 0, group="billing")).body)] == [
             b"for the light queue"
         ]
-        done(c.call(SEND_BACK, {"offset": own, "group": "billing", "delayLevel": 1}))
+        done(c.call(remoting.SEND_BACK, {"offset": own, "group": "billing", "delayLevel": 1}))
     assert bodies(broker, "Orders") == []
 
 
@@ -116,7 +118,7 @@ def system_topics(ctx):
     with broker.caller(OTHER) as c:
         done(c.send("RMQ_SYS_TRACE_TOPIC", b"trace", 0))
         refused(c.pull("%DLQ%others", 0, 0, group="others"))
-        done(broker.ask(ADMIN, 50, {"accessKey": OTHER[0], "topicPerms": "RMQ_SYS_TRACE_TOPIC=SUB"}))
+        done(broker.ask(ADMIN, remoting.PUT_ACCOUNT, {"accessKey": OTHER[0], "topicPerms": "RMQ_SYS_TRACE_TOPIC=SUB"}))
         assert b"trace" in done(c.pull("RMQ_SYS_TRACE_TOPIC", 0, 0, group="others")).body
 
 
@@ -145,9 +147,9 @@ def positions(ctx):
         ]
         for at in stored:
             refused(other.call(remoting.VIEW, {"offset": at}), "topic:Orders")
-            refused(other.call(SEND_BACK, {"offset": at, "group": "others", "delayLevel": -1}), "topic:Orders")
+            refused(other.call(remoting.SEND_BACK, {"offset": at, "group": "others", "delayLevel": -1}), "topic:Orders")
             assert [r.body for r in app.view(at)[1]] == [b"secret"]
-        refused(other.call(END, end_fields(stored[3], decision=12)), "topic:Orders")
+        refused(other.call(remoting.END_TRANSACTION, end_fields(stored[3], decision=12)), "topic:Orders")
 
         header = 88  # of a record with IPv4 hosts, up to its body
         last = other.view(position(other.send("Other", b"x")))[1][0]
@@ -162,9 +164,9 @@ def positions(ctx):
             done(broker.ask(ADMIN, remoting.VIEW, {"offset": at})).body == fake
         )  # the storage does take it for a record
         refused(other.call(remoting.VIEW, {"offset": at}), "in no queue")
-        refused(other.call(SEND_BACK, {"offset": at, "group": "others", "delayLevel": -1}), "in no queue")
-        refused(other.call(END, end_fields(at, decision=12)), "in no queue")
-        done(app.call(END, end_fields(stored[3])))
+        refused(other.call(remoting.SEND_BACK, {"offset": at, "group": "others", "delayLevel": -1}), "in no queue")
+        refused(other.call(remoting.END_TRANSACTION, end_fields(at, decision=12)), "in no queue")
+        done(app.call(remoting.END_TRANSACTION, end_fields(stored[3])))
     assert bodies(broker, "Orders") == [b"secret"] * 2
 
 
@@ -177,11 +179,15 @@ def check_back(ctx):
     with broker.caller(APP) as app, broker.caller(OTHER) as other:
         for c in (other, app):
             done(c.call(remoting.HEARTBEAT, {}, heartbeat(produces=["shop"], client=c.account[0])))
-        done(app.call(310, {**app.send_header("Orders", props=HALF), "g": int(time.time() * 1000)}, b"undecided"))
+        done(
+            app.call(
+                remoting.SEND, {**app.send_header("Orders", props=HALF), "g": int(time.time() * 1000)}, b"undecided"
+            )
+        )
         for _ in range(3):  # producers take turns, so the other one would have had its own
             question = app.read()
-            assert question.code == CHECK_BACK and b"undecided" in question.body, question
-        other.start(46)
+            assert question.code == remoting.CHECK_BACK and b"undecided" in question.body, question
+        other.start(remoting.CHECK_CLIENT)
         assert other.read().flag & 1, "a request of the broker came before the response"
 
 
@@ -192,7 +198,7 @@ def relay(ctx):
     with broker.caller(APP) as app, broker.caller(ADMIN) as admin:
         done(app.call(remoting.HEARTBEAT, {}, heartbeat({"billing": "Orders"})))
         asked = {"consumerGroup": "billing", "clientId": "client", "msgId": done(app.send("Orders", b"x")).ext["msgId"]}
-        for code in (RUNNING_INFO, CONSUME_DIRECTLY):
+        for code in (remoting.RUNNING_INFO, remoting.CONSUME_DIRECTLY):
             admin.start(code, {**asked, "SecurityToken": "token"})
             while (relayed := app.read()).code != code:
                 pass
@@ -207,8 +213,8 @@ def recall(ctx):
         handle = done(app.send("Orders", b"later", props={"TIMER_DELAY_SEC": 3600, "UNIQ_KEY": "U1"})).ext[
             "recallHandle"
         ]
-        refused(other.call(RECALL, {"topic": "Orders", "recallHandle": handle}), "topic:Orders")
-        assert other.call(RECALL, {"topic": "Other", "recallHandle": handle}).code == 604
+        refused(other.call(remoting.RECALL, {"topic": "Orders", "recallHandle": handle}), "topic:Orders")
+        assert other.call(remoting.RECALL, {"topic": "Other", "recallHandle": handle}).code == 604
         refused(
             other.send("Other", b"x", props={"TIMER_DELAY_SEC": 60, "TIMER_DEL_UNIQKEY": "Orders+U1"}),
             "TIMER_DEL_UNIQKEY",
@@ -220,9 +226,11 @@ def recall(ctx):
             ).decode()
 
         smuggled = "x\x02TIMER_DEL_UNIQKEY\x01Orders+U1"
-        assert other.call(RECALL, {"topic": "Other", "recallHandle": own_handle(smuggled)}).code == 604
-        done(other.call(RECALL, {"topic": "Other", "recallHandle": own_handle("U2"), "producerGroup": smuggled}))
-        done(app.call(RECALL, {"topic": "Orders", "recallHandle": handle}))
+        assert other.call(remoting.RECALL, {"topic": "Other", "recallHandle": own_handle(smuggled)}).code == 604
+        done(
+            other.call(remoting.RECALL, {"topic": "Other", "recallHandle": own_handle("U2"), "producerGroup": smuggled})
+        )
+        done(app.call(remoting.RECALL, {"topic": "Orders", "recallHandle": handle}))
     with broker.caller(ADMIN) as c:
         assert [r.props.get("TIMER_DEL_UNIQKEY") for r in c.read_queue("rmq_sys_wheel_timer", 0)] == [
             None,

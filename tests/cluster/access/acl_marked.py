@@ -8,9 +8,9 @@ from tests.cluster.access.acl_callers import Served, start_raft
 from tests.harness import case, merged, remoting, topic_fields, wait_for, web
 from tests.harness import grpc_wire as wire
 from tests.harness.guarded import ADMIN, add_user, batch, done, entry, heartbeat, position, refused
-from tests.harness.pop_client import DEAD_LETTER, LITE_SUBSCRIPTIONS, LONG, PEEK, POP, POP_LITE, Consumer
+from tests.harness.pop_client import LONG, Consumer
 
-MARK, SEND_BACK, END, REPLY, PUSHED_REPLY = "m4rk", 36, 37, 325, 326
+MARK = "m4rk"
 SYSTEM = ["SCHEDULE_TOPIC_XXXX", "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC"]
 LIGHT = ["%LMQ%$SecretLite$s1", "%LMQ%plain"]
 PLACES = [
@@ -42,7 +42,8 @@ def create_topics(master):
     wait_for(
         "a master that is registered",
         lambda: (
-            master.call(17, topic_fields("Open", 1)).code == 0 and master.namesrv.brokers().get(0) == master.address
+            master.call(remoting.UPDATE_TOPIC, topic_fields("Open", 1)).code == 0
+            and master.namesrv.brokers().get(0) == master.address
         ),
     )
     for topic, attributes in {
@@ -50,7 +51,7 @@ def create_topics(master):
         "SecretLite": "+message.type=LITE",
         "SecretBatches": "+queue.type=BatchCQ",
     }.items():
-        done(master.call(17, topic_fields(topic, 1) | {"attributes": attributes}))
+        done(master.call(remoting.UPDATE_TOPIC, topic_fields(topic, 1) | {"attributes": attributes}))
 
 
 def tenon(door, account, *args):
@@ -82,12 +83,12 @@ def spread(master, door):
         send("%RETRY%java_Secret")
         for topic in ("Secret", "%RETRY%java_Secret"):
             popping = Consumer(master, "popping", topic)
-            done(popping.by_handle(DEAD_LETTER, popping.take(1)[0]))
+            done(popping.by_handle(remoting.DEAD_LETTER, popping.take(1)[0]))
             popping.close()
         half, _ = (send(TRAN_MSG="true", PGROUP="shop", UNIQ_KEY=key) for key in ("T1", "T2"))
         done(
             c.call(
-                END,
+                remoting.END_TRANSACTION,
                 {
                     "producerGroup": "shop",
                     "tranStateTableOffset": 0,
@@ -98,9 +99,15 @@ def spread(master, door):
             )
         )
         for topic in ("Secret", "SecretBatches"):
-            done(c.call(320, c.send_header(topic, 0, batch=True), batch(*[{"KEYS": "k", "note": MARK}] * 2)))
+            done(
+                c.call(
+                    remoting.SEND_BATCH, c.send_header(topic, 0, batch=True), batch(*[{"KEYS": "k", "note": MARK}] * 2)
+                )
+            )
         for topic in ("Secret", "DefaultCluster_REPLY_TOPIC"):
-            c.call(REPLY, c.send_header(topic, 0, {"KEYS": "k", "REPLY_TO_CLIENT": "gone"}), MARK.encode())
+            c.call(
+                remoting.SEND_REPLY, c.send_header(topic, 0, {"KEYS": "k", "REPLY_TO_CLIENT": "gone"}), MARK.encode()
+            )
     with door.client() as c:
 
         def stored(place):
@@ -129,8 +136,8 @@ def by_remoting(door, account, records):
                 yield f"pull as {group}", place, [c.pull(place, queue, 0, group=group) for queue in (0, 1)]
             yield "query", place, [r.raw for r in c.query(place, "k")[1]]
             yield "view", place, [c.call(remoting.VIEW, {"offset": r.physical}) for r in there]
-            yield "peek", place, c.call(PEEK, {**member, "topic": place})
-            yield "pop", place, c.call(POP, {**member, "topic": place})
+            yield "peek", place, c.call(remoting.PEEK, {**member, "topic": place})
+            yield "pop", place, c.call(remoting.POP, {**member, "topic": place})
         lite = {
             "action": "COMPLETE_ADD",
             "group": account[0],
@@ -139,8 +146,8 @@ def by_remoting(door, account, records):
             "liteTopicSet": ["s1"],
             "offsetOption": {"type": "OFFSET", "value": 0},
         }
-        c.call(LITE_SUBSCRIPTIONS, {}, json.dumps({"subscriptionSet": [lite]}).encode())
-        yield "lite pop", "SecretLite", c.call(POP_LITE, {**member, "topic": "SecretLite"})
+        c.call(remoting.LITE_SUBSCRIPTIONS, {}, json.dumps({"subscriptionSet": [lite]}).encode())
+        yield "lite pop", "SecretLite", c.call(remoting.POP_LITE, {**member, "topic": "SecretLite"})
 
 
 def by_grpc(door, account, records):
@@ -182,7 +189,7 @@ def by_tool(door, account, records):
 def check_doors(master, door):
     create_topics(master)
     denied, trusted = add_user(master, "shop", *EVERYTHING, DENIAL), add_user(master, "auditor", *EVERYTHING)
-    wait_for("the door knows both", lambda: door.ask(trusted, 26).code == 0)
+    wait_for("the door knows both", lambda: door.ask(trusted, remoting.GET_CONFIG).code == 0)
     records = spread(master, door)
     leaks = []
     for look in (by_remoting, by_grpc, by_http, by_tool):
@@ -199,7 +206,7 @@ def check_doors(master, door):
     with door.caller(denied) as c:
         for there in records.values():
             for record in there:
-                refused(c.call(SEND_BACK, {"offset": record.physical, "group": "shop", "delayLevel": -1}))
+                refused(c.call(remoting.SEND_BACK, {"offset": record.physical, "group": "shop", "delayLevel": -1}))
 
 
 @case("every-way/lone")
@@ -229,12 +236,16 @@ def pushed_and_mixed(ctx):
 
     with broker.client() as admin, broker.caller(shop) as c:
         done(c.call(remoting.HEARTBEAT, {}, heartbeat(produces=["shop"], client="requester")))
-        admin.start(REPLY, admin.send_header("Secret", 0, {"REPLY_TO_CLIENT": "requester"}), MARK.encode())
         admin.start(
-            REPLY, admin.send_header("DefaultCluster_REPLY_TOPIC", 0, {"REPLY_TO_CLIENT": "requester"}), b"its own"
+            remoting.SEND_REPLY, admin.send_header("Secret", 0, {"REPLY_TO_CLIENT": "requester"}), MARK.encode()
+        )
+        admin.start(
+            remoting.SEND_REPLY,
+            admin.send_header("DefaultCluster_REPLY_TOPIC", 0, {"REPLY_TO_CLIENT": "requester"}),
+            b"its own",
         )
         pushed = c.read()
-        assert (pushed.code, pushed.body) == (PUSHED_REPLY, b"its own"), pushed
+        assert (pushed.code, pushed.body) == (remoting.PUSH_REPLY, b"its own"), pushed
 
         web.give_up(admin, "billing", done(admin.send("Open", b"before", 0)))
         popping = Consumer(broker, "reader", letters)

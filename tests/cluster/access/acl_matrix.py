@@ -229,7 +229,7 @@ def broker_matrix(broker, message, half):
         for code in codes
     }
     if "feature" in broker.config:
-        expected |= {mirrored.STATUS: (READER, {}, b""), mirrored.CHANGE: (ADMINISTRATOR, {}, b"")}
+        expected |= {remoting.MIRROR_STATUS: (READER, {}, b""), remoting.CHANGE_MIRROR: (ADMINISTRATOR, {}, b"")}
     served = served_codes(broker)
     assert served == set(expected), (
         f"served and not in this matrix: {served - set(expected)}; not served: {set(expected) - served}"
@@ -250,29 +250,35 @@ def matrix_broker(ctx):
 def check_group(master, replica, fail_over):
     """The matrix on both; the replica forwards a part of it. Then a user that was made on the replica outlasts the
     master."""
-    wait_for("the topic", lambda: master.call(17, harness.topic_fields("Orders", 1)).code == 0)
+    wait_for("the topic", lambda: master.call(remoting.UPDATE_TOPIC, harness.topic_fields("Orders", 1)).code == 0)
     wait_for(
-        "the replica forwards", lambda: replica.ask(APP, 310, remoting.Client.send_header("Orders", 0), b"m").code == 0
+        "the replica forwards",
+        lambda: replica.ask(APP, remoting.SEND, remoting.Client.send_header("Orders", 0), b"m").code == 0,
     )
     message, half = seed(replica)
-    wait_for("the replica has both messages", lambda: replica.call(33, {"offset": half}).code == 0)
+    wait_for("the replica has both messages", lambda: replica.call(remoting.VIEW, {"offset": half}).code == 0)
     expected = broker_matrix(master, message, half)
     for node in (replica, master):
         check_matrix(node.port, expected, False)
     user = ("new", "pw")
     for node, request in [
-        (replica, guarded.user_request(guarded.CREATE_USER, user[0], password=user[1])),
-        (replica, guarded.acl_request(guarded.CREATE_ACL, user[0], guarded.entry("Topic:O*", "Pub"))),
-        (master, guarded.user_request(guarded.UPDATE_USER, APP[0], userStatus="disable")),
+        (replica, guarded.user_request(remoting.CREATE_USER, user[0], password=user[1])),
+        (replica, guarded.acl_request(remoting.CREATE_ACL, user[0], guarded.entry("Topic:O*", "Pub"))),
+        (master, guarded.user_request(remoting.UPDATE_USER, APP[0], userStatus="disable")),
     ]:
         wait_for(f"request {request[0]} is safe in the group", lambda: node.call(*request).code == 0)
     fail_over()
     wait_for(
         "the new user sends",
-        lambda: replica.ask(user, 310, remoting.Client.send_header("Orders", 0), b"m").code in (0, SLAVE_NOT_AVAILABLE),
+        lambda: (
+            replica.ask(user, remoting.SEND, remoting.Client.send_header("Orders", 0), b"m").code
+            in (0, SLAVE_NOT_AVAILABLE)
+        ),
     )
-    wait_for("the disabled user is shut out", lambda: "disabled" in (refusal(replica.ask(APP, 46)) or ""))
-    refused(replica.ask(user, 310, {"b": "Private"}), "topic:Private")
+    wait_for(
+        "the disabled user is shut out", lambda: "disabled" in (refusal(replica.ask(APP, remoting.CHECK_CLIENT)) or "")
+    )
+    refused(replica.ask(user, remoting.SEND, {"b": "Private"}), "topic:Private")
 
 
 for replication in ("async", "sync"):
@@ -309,7 +315,7 @@ def topic_and_group(ctx):
     writes, facts = {10, 310, 320, 324, 325, 37, 370}, {29, 30, 31, 32, 202, 351, 9070}
     topic_only, _, either = on_names("Orders", "billing", message, half)
     for right in ("PUB", "SUB"):
-        done(broker.ask(ADMIN, 50, {"accessKey": APP[0], "topicPerms": f"Orders={right}"}))
+        done(broker.ask(ADMIN, remoting.PUT_ACCOUNT, {"accessKey": APP[0], "topicPerms": f"Orders={right}"}))
         with broker.caller(APP) as c:
             for code, request in (topic_only | either).items():
                 assert (refusal(c.call(code, *request)) is None) == (
@@ -338,10 +344,10 @@ def matrix_namesrv(ctx):
                 namesrv.port, {code: (who.get(code, ADMINISTRATOR), {}, b"") for code in served | {4711}}, binary
             )
     pair = {"namespace": "n", "key": "k"}
-    refused(namesrv.ask(APP, 100, {**pair, "value": "v"}), "Need admin permission")
-    assert namesrv.ask(APP, 101, pair).code == 22
-    done(namesrv.ask(ADMIN, 100, {**pair, "value": "v"}))
-    assert done(namesrv.ask(APP, 101, pair)).ext["value"] == "v"
+    refused(namesrv.ask(APP, remoting.PUT_KV, {**pair, "value": "v"}), "Need admin permission")
+    assert namesrv.ask(APP, remoting.GET_KV, pair).code == 22
+    done(namesrv.ask(ADMIN, remoting.PUT_KV, {**pair, "value": "v"}))
+    assert done(namesrv.ask(APP, remoting.GET_KV, pair)).ext["value"] == "v"
 
 
 @case("acl-every-code-has-a-rule")
@@ -433,5 +439,8 @@ def example_rate_limit(ctx):
     broker = guarded.Broker(ctx)
     broker.interceptors = [rate_limit(per_second=2, burst=1)]
     broker.start()
-    wait_for("a refusal", lambda: broker.ask(None, 46).code == 2, every=0)
-    wait_for("a new token, and no accounts to administer", lambda: broker.ask(None, 54).code == NOT_SUPPORTED)
+    wait_for("a refusal", lambda: broker.ask(None, remoting.CHECK_CLIENT).code == 2, every=0)
+    wait_for(
+        "a new token, and no accounts to administer",
+        lambda: broker.ask(None, remoting.ALL_ACCOUNTS).code == NOT_SUPPORTED,
+    )

@@ -10,9 +10,6 @@ from tests.harness.guarded import (
     ACCOUNTS,
     ADMIN,
     APP,
-    CREATE_ACL,
-    DELETE_ACL,
-    EXPLAIN,
     NO_PERMISSION,
     acl_request,
     add_user,
@@ -22,6 +19,7 @@ from tests.harness.guarded import (
     refused,
     user_request,
 )
+from tests.harness.remoting import CREATE_ACL, CREATE_USER, DELETE_ACL, EXPLAIN_ACCESS, GET_CONFIG, PUT_ACCOUNT, SEND
 
 TYPOS = {
     "Topic:Secret,Topic:Open": "is a list",
@@ -74,7 +72,9 @@ def in_commands(ctx):
             (DELETE_ACL, {"subject": "User:shop", "resource": resource}),
         ):
             rejected(broker.ask(ADMIN, *request), words)
-    rejected(broker.ask(ADMIN, EXPLAIN, {"username": "shop", "resource": "Topic:a,b", "actions": "Pub"}), "is a list")
+    rejected(
+        broker.ask(ADMIN, EXPLAIN_ACCESS, {"username": "shop", "resource": "Topic:a,b", "actions": "Pub"}), "is a list"
+    )
     for user, bad, words in [
         ("shop", entry("Group:g", "Pub", "Deny"), "nothing needs Pub"),
         ("shop", entry("Cluster:*", "Pub,Sub", "Deny"), "only Get and Update"),
@@ -83,7 +83,7 @@ def in_commands(ctx):
         (ADMIN[0], entry("Topic:a", "Pub", "Deny"), "applies to a Super"),
     ]:
         rejected(broker.ask(ADMIN, *acl_request(CREATE_ACL, user, bad)), words)
-    assert "a quote" in broker.ask(ADMIN, 50, {"accessKey": APP[0], "topicPerms": "'Secret'=DENY"}).remark
+    assert "a quote" in broker.ask(ADMIN, PUT_ACCOUNT, {"accessKey": APP[0], "topicPerms": "'Secret'=DENY"}).remark
     for args, words in [
         (("deny", "shop", "all", "Topic:Secret,Topic:Open"), "is a list"),
         *((("allow", "shop", "pub", "Topic:Open", "--from", blank), "blank item") for blank in ("", ",", "10.0.0.1,")),
@@ -96,7 +96,7 @@ def in_commands(ctx):
     )
     assert broker.file.read_text() == text
     rejected(broker.ask(ADMIN, *acl_request(CREATE_ACL, "nobody", entry("*", "All"))), "does not exist", "not_found")
-    again = user_request(guarded.CREATE_USER, "shop", password="other")
+    again = user_request(CREATE_USER, "shop", password="other")
     rejected(broker.ask(ADMIN, *again), "exists already", "conflict")
     refused(denial := broker.ask(shop, *again))
     assert "cause" not in denial.ext
@@ -131,7 +131,7 @@ def in_files(ctx):
 
     def check():
         topics = [f"{name}{n}" for name in ("Open", "Wide") for n in range(len(blanks))] + ["Wide9", "Near"]
-        assert [t for t in topics if refusal(broker.ask(("shop", "pw"), 310, {"b": t})) is None] == ["Wide9", "Near"]
+        assert [t for t in topics if refusal(broker.ask(("shop", "pw"), SEND, {"b": t})) is None] == ["Wide9", "Near"]
 
     check()
     wait_for("the warnings", lambda: broker.output().count(WARNING) == len(blanks) + len(TYPOS))
@@ -155,7 +155,7 @@ def large_bodies(ctx):
         return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{broker.pid}/status").read_text())[1]) >> 10
 
     idle = peak_mib()
-    refused(broker.ask(nobody, 26, {}, body))
+    refused(broker.ask(nobody, GET_CONFIG, {}, body))
     unparsed = peak_mib() - idle  # several times the body with a sanitizer
     for code in (18, 200, 225, 34, 41, 400, 200071, 200151):
         before = peak_mib()

@@ -19,7 +19,7 @@ from tests.cluster.access.acl_callers import (
     start_pair,
     start_raft,
 )
-from tests.harness import case, cluster, guarded, topic_fields, wait_for, web
+from tests.harness import case, cluster, guarded, remoting, topic_fields, wait_for, web
 from tests.harness import grpc_wire as wire
 from tests.harness.guarded import ADMIN, APP, done
 
@@ -41,12 +41,12 @@ def prepare(master, door):
     """What the routes look at and remove. Returns the id of a message."""
     with master.client() as c:
         for topic in ("Orders", "Ordered"):
-            done(c.call(17, topic_fields(topic, 1) | {"attributes": "+message.type=MIXED"}))
+            done(c.call(remoting.UPDATE_TOPIC, topic_fields(topic, 1) | {"attributes": "+message.type=MIXED"}))
         for group in ("billing", "billed"):
-            done(c.call(200, {}, json.dumps({"groupName": group}).encode()))
-        done(c.call(*guarded.user_request(guarded.CREATE_USER, "victim", password="pw")))
+            done(c.call(remoting.UPDATE_GROUP, {}, json.dumps({"groupName": group}).encode()))
+        done(c.call(*guarded.user_request(remoting.CREATE_USER, "victim", password="pw")))
         done(
-            c.call(*guarded.acl_request(guarded.CREATE_ACL, "prefix", guarded.entry("Group:TOOLS_CONSUMER", "Sub")))
+            c.call(*guarded.acl_request(remoting.CREATE_ACL, "prefix", guarded.entry("Group:TOOLS_CONSUMER", "Sub")))
         )  # to browse
         web.commit(c, "billing", "Orders", 0, 0)
     message_id = add_dead_letter(master, door)
@@ -54,7 +54,7 @@ def prepare(master, door):
         "the door has it all",
         lambda: (
             "private" in door.post("find-key", ADMIN, {**ORDERS, "key": "k"}).text
-            and door.call(guarded.GET_USER, {"username": "victim"}).body
+            and door.call(remoting.GET_USER, {"username": "victim"}).body
             and door.post("find-id", ADMIN, {"id": message_id}).status
             == door.post("v1/groups/get", ADMIN, BILLING).status
             == 200
@@ -216,7 +216,8 @@ def check_doors(ctx, master, *doors):
     wait_for(
         "a master that is registered",
         lambda: (
-            master.call(17, topic_fields("Orders", 1)).code == 0 and master.namesrv.brokers().get(0) == master.address
+            master.call(remoting.UPDATE_TOPIC, topic_fields("Orders", 1)).code == 0
+            and master.namesrv.brokers().get(0) == master.address
         ),
     )
     for door in doors:
@@ -229,7 +230,7 @@ def lone(ctx):
     """Also an access key with a colon."""
     broker = Served(ctx, harness.NameServer(ctx).start()).start()
     check_doors(ctx, broker, broker)
-    done(broker.call(*guarded.user_request(guarded.CREATE_USER, "team:a%3A", password="p:w")))
+    done(broker.call(*guarded.user_request(remoting.CREATE_USER, "team:a%3A", password="p:w")))
     assert [broker.post("session", (name, "p:w"), {}).status for name in ("team%3aa%253A", "team:a%3A")] == [200, 401]
 
 

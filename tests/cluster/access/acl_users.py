@@ -13,19 +13,8 @@ from tests.harness.guarded import (
     ACCOUNTS,
     ADMIN,
     APP,
-    CREATE_ACL,
-    CREATE_USER,
-    DELETE_ACL,
-    DELETE_USER,
-    EXPLAIN,
-    GET_ACL,
-    GET_USER,
-    LIST_ACLS,
-    LIST_USERS,
     NO_PERMISSION,
     OTHER,
-    UPDATE_ACL,
-    UPDATE_USER,
     WIDE,
     acl_request,
     done,
@@ -35,7 +24,6 @@ from tests.harness.guarded import (
     user_request,
 )
 
-PROBE, CONFIG = 46, 26
 SHOP = ("shop", "pw: 'of' #shop")
 
 
@@ -61,67 +49,67 @@ def users(ctx):
     """Create, change, disable and delete; a change applies to open connections and outlasts SIGKILL."""
     broker = guarded.Broker(ctx).start()
     for _ in range(2):  # as mqadmin does on each replica
-        done(broker.ask(ADMIN, *user_request(CREATE_USER, SHOP[0], password=SHOP[1])))
-    assert body_of(broker.ask(SHOP, GET_USER, {"username": "shop"})) == {
+        done(broker.ask(ADMIN, *user_request(remoting.CREATE_USER, SHOP[0], password=SHOP[1])))
+    assert body_of(broker.ask(SHOP, remoting.GET_USER, {"username": "shop"})) == {
         "username": "shop",
         "userType": "Normal",
         "userStatus": "enable",
     }
     with broker.caller(SHOP) as shop:
-        refused(shop.call(CONFIG), "lacks Get on Cluster:DefaultCluster")
-        done(broker.ask(ADMIN, *user_request(UPDATE_USER, "shop", userType="super")))
-        done(shop.call(CONFIG))
-        done(broker.ask(ADMIN, *user_request(UPDATE_USER, "shop", userStatus="disable")))
-        refused(shop.call(PROBE), "The user shop is disabled")
+        refused(shop.call(remoting.GET_CONFIG), "lacks Get on Cluster:DefaultCluster")
+        done(broker.ask(ADMIN, *user_request(remoting.UPDATE_USER, "shop", userType="super")))
+        done(shop.call(remoting.GET_CONFIG))
+        done(broker.ask(ADMIN, *user_request(remoting.UPDATE_USER, "shop", userStatus="disable")))
+        refused(shop.call(remoting.CHECK_CLIENT), "The user shop is disabled")
     restart(broker)
-    refused(broker.ask(SHOP, PROBE), "disabled")
-    assert body_of(broker.ask(ADMIN, LIST_USERS, {"filter": "ho"})) == [
+    refused(broker.ask(SHOP, remoting.CHECK_CLIENT), "disabled")
+    assert body_of(broker.ask(ADMIN, remoting.LIST_USERS, {"filter": "ho"})) == [
         {"username": "shop", "userType": "Super", "userStatus": "disable"}
     ]
     text = broker.file.read_text()
     for request, words in [
-        (user_request(CREATE_USER, "shop", password="hidden"), "exists already"),
-        (user_request(CREATE_USER, "new"), "needs a password"),
-        (user_request(CREATE_USER, "", password="hidden"), "username is missing"),
-        (user_request(CREATE_USER, "n" * 241, password="hidden"), "1 to 240 bytes"),
-        (user_request(CREATE_USER, "new", password="hidden\n"), "control character"),
-        (user_request(UPDATE_USER, "nobody", password="hidden"), "does not exist"),
-        (user_request(UPDATE_USER, "shop", userType="hidden"), "Super or Normal"),
-        (user_request(UPDATE_USER, "shop", userStatus="off"), "enable or disable"),
-        ((UPDATE_USER, {"username": "shop"}, b'{"password":hidden'), "no JSON object"),
-        ((DELETE_USER, {"username": ADMIN[0]}), "last enabled Super"),
-        (user_request(UPDATE_USER, ADMIN[0], userType="Normal"), "last enabled Super"),
-        (user_request(UPDATE_USER, ADMIN[0], userStatus="disable"), "last enabled Super"),
+        (user_request(remoting.CREATE_USER, "shop", password="hidden"), "exists already"),
+        (user_request(remoting.CREATE_USER, "new"), "needs a password"),
+        (user_request(remoting.CREATE_USER, "", password="hidden"), "username is missing"),
+        (user_request(remoting.CREATE_USER, "n" * 241, password="hidden"), "1 to 240 bytes"),
+        (user_request(remoting.CREATE_USER, "new", password="hidden\n"), "control character"),
+        (user_request(remoting.UPDATE_USER, "nobody", password="hidden"), "does not exist"),
+        (user_request(remoting.UPDATE_USER, "shop", userType="hidden"), "Super or Normal"),
+        (user_request(remoting.UPDATE_USER, "shop", userStatus="off"), "enable or disable"),
+        ((remoting.UPDATE_USER, {"username": "shop"}, b'{"password":hidden'), "no JSON object"),
+        ((remoting.DELETE_USER, {"username": ADMIN[0]}), "last enabled Super"),
+        (user_request(remoting.UPDATE_USER, ADMIN[0], userType="Normal"), "last enabled Super"),
+        (user_request(remoting.UPDATE_USER, ADMIN[0], userStatus="disable"), "last enabled Super"),
     ]:
         fails(broker.ask(ADMIN, *request), words)
-    assert "updateUser" in broker.ask(ADMIN, 50, {"accessKey": "shop", "admin": "false"}).remark
+    assert "updateUser" in broker.ask(ADMIN, remoting.PUT_ACCOUNT, {"accessKey": "shop", "admin": "false"}).remark
     assert broker.file.read_text() == text
-    done(broker.ask(ADMIN, *user_request(UPDATE_USER, "shop", userStatus="enable", password="second-pw")))
-    refused(broker.ask(SHOP, PROBE), "Check signature failed")
-    done(broker.ask(("shop", "second-pw"), PROBE))
+    done(broker.ask(ADMIN, *user_request(remoting.UPDATE_USER, "shop", userStatus="enable", password="second-pw")))
+    refused(broker.ask(SHOP, remoting.CHECK_CLIENT), "Check signature failed")
+    done(broker.ask(("shop", "second-pw"), remoting.CHECK_CLIENT))
     for code, fields in [
-        (GET_USER, {"username": "shop"}),
-        (LIST_USERS, {}),
-        (GET_ACL, {"subject": "User:" + APP[0]}),
-        (LIST_ACLS, {}),
+        (remoting.GET_USER, {"username": "shop"}),
+        (remoting.LIST_USERS, {}),
+        (remoting.GET_ACL, {"subject": "User:" + APP[0]}),
+        (remoting.LIST_ACLS, {}),
         (52, {}),
         (54, {}),
-        (CONFIG, {}),
+        (remoting.GET_CONFIG, {}),
         (9007, {}),
     ]:
         shown = repr(done(broker.ask(ADMIN, code, fields)))
         assert "-secret" not in shown and "second-pw" not in shown, (code, shown)
     for _ in range(2):
-        done(broker.ask(ADMIN, DELETE_USER, {"username": "shop"}))
+        done(broker.ask(ADMIN, remoting.DELETE_USER, {"username": "shop"}))
     assert (
-        body_of(broker.ask(ADMIN, GET_USER, {"username": "shop"})) is None
-        and body_of(broker.ask(ADMIN, LIST_USERS, {"filter": "ho"})) is None
+        body_of(broker.ask(ADMIN, remoting.GET_USER, {"username": "shop"})) is None
+        and body_of(broker.ask(ADMIN, remoting.LIST_USERS, {"filter": "ho"})) is None
     )
     assert "users:" not in broker.file.read_text(), "RocketMQ 4 and older releases read the file again"
     wait_for(
         "the audit line",
         lambda: (
-            f"a change is permitted code={DELETE_USER} account=admin-key client=127.0.0.1 object=shop"
+            f"a change is permitted code={remoting.DELETE_USER} account=admin-key client=127.0.0.1 object=shop"
             in broker.output().replace('"', "")
         ),
     )
@@ -133,15 +121,17 @@ def entries(ctx):
     """Custom before Default, a name before the longest prefix before *, Deny before Allow; the explanation agrees with
     the verdict."""
     broker = guarded.Broker(ctx).start()
-    done(broker.ask(ADMIN, *user_request(CREATE_USER, SHOP[0], password=SHOP[1])))
+    done(broker.ask(ADMIN, *user_request(remoting.CREATE_USER, SHOP[0], password=SHOP[1])))
 
     def verdict(topic, source="127.0.0.1"):
         told = body_of(
             broker.ask(
-                SHOP, EXPLAIN, {"username": "shop", "resource": "Topic:" + topic, "actions": "Pub", "sourceIp": source}
+                SHOP,
+                remoting.EXPLAIN_ACCESS,
+                {"username": "shop", "resource": "Topic:" + topic, "actions": "Pub", "sourceIp": source},
             )
         )
-        assert told["allowed"] == (refusal(broker.ask(SHOP, 310, {"b": topic}, source=source)) is None), (
+        assert told["allowed"] == (refusal(broker.ask(SHOP, remoting.SEND, {"b": topic}, source=source)) is None), (
             topic,
             source,
             told,
@@ -153,7 +143,11 @@ def entries(ctx):
         broker.ask(
             ADMIN,
             *acl_request(
-                CREATE_ACL, "shop", entry("Topic:sub-only", "Pub", "Deny"), entry("Topic:x*", "All"), policy="Default"
+                remoting.CREATE_ACL,
+                "shop",
+                entry("Topic:sub-only", "Pub", "Deny"),
+                entry("Topic:x*", "All"),
+                policy="Default",
             ),
         )
     )
@@ -161,7 +155,7 @@ def entries(ctx):
         broker.ask(
             ADMIN,
             *acl_request(
-                UPDATE_ACL,
+                remoting.UPDATE_ACL,
                 "shop",
                 entry("Topic:a*", "Pub"),
                 entry("Topic:ab*", "Pub", "Deny"),
@@ -197,13 +191,19 @@ def entries(ctx):
             True,
             False,
         ]
-    unknown = body_of(broker.ask(ADMIN, EXPLAIN, {"username": "shop", "resource": "Topic:a-far", "actions": "Pub"}))
+    unknown = body_of(
+        broker.ask(ADMIN, remoting.EXPLAIN_ACCESS, {"username": "shop", "resource": "Topic:a-far", "actions": "Pub"})
+    )
     assert not unknown["allowed"] and "no address is given" in unknown["reason"], unknown
     done(
         broker.ask(
             ADMIN,
             *acl_request(
-                UPDATE_ACL, "shop", entry("*", "Pub", "Deny"), entry("Topic:*", "Pub"), entry("Topic:ab*", "Sub")
+                remoting.UPDATE_ACL,
+                "shop",
+                entry("*", "Pub", "Deny"),
+                entry("Topic:*", "Pub"),
+                entry("Topic:ab*", "Sub"),
             ),
         )
     )
@@ -231,7 +231,7 @@ def entries(ctx):
         (True, "Topic:%DLQ%open*"),
         (False, "*"),
     ]
-    done(broker.ask(ADMIN, DELETE_ACL, {"subject": "User:shop", "resource": "Topic:*"}))
+    done(broker.ask(ADMIN, remoting.DELETE_ACL, {"subject": "User:shop", "resource": "Topic:*"}))
     assert verdict("xy") == (False, "*")
     text = broker.file.read_text()
     for bad, words in [
@@ -244,17 +244,23 @@ def entries(ctx):
         (entry("Topic:a", "Pub", sources=[7]), "sourceIps"),
         (entry("Topic:a", "Pub", sources=[" "]), "sourceIps"),
     ]:
-        fails(broker.ask(ADMIN, *acl_request(CREATE_ACL, "shop", entry("Topic:fine", "Pub"), bad)), words)
-    fails(broker.ask(ADMIN, *acl_request(CREATE_ACL, "shop")), "no policy with an entry")
-    fails(broker.ask(ADMIN, *acl_request(CREATE_ACL, "nobody", entry("*", "All"))), "does not exist")
-    fails(broker.ask(ADMIN, GET_ACL, {"subject": "shop"}), "User:NAME")
-    fails(broker.ask(ADMIN, DELETE_ACL, {"subject": "User:shop", "resource": "Topic:x*"}), "of the policy Default")
+        fails(broker.ask(ADMIN, *acl_request(remoting.CREATE_ACL, "shop", entry("Topic:fine", "Pub"), bad)), words)
+    fails(broker.ask(ADMIN, *acl_request(remoting.CREATE_ACL, "shop")), "no policy with an entry")
+    fails(broker.ask(ADMIN, *acl_request(remoting.CREATE_ACL, "nobody", entry("*", "All"))), "does not exist")
+    fails(broker.ask(ADMIN, remoting.GET_ACL, {"subject": "shop"}), "User:NAME")
+    fails(
+        broker.ask(ADMIN, remoting.DELETE_ACL, {"subject": "User:shop", "resource": "Topic:x*"}),
+        "of the policy Default",
+    )
     assert broker.file.read_text() == text
-    assert body_of(broker.ask(ADMIN, LIST_ACLS, {"subjectFilter": "shop", "resourceFilter": "Topic:x"})) == [
+    assert body_of(broker.ask(ADMIN, remoting.LIST_ACLS, {"subjectFilter": "shop", "resourceFilter": "Topic:x"})) == [
         {"subject": "User:shop", "policies": [{"policyType": "Default", "entries": [entry("Topic:x*", "All")]}]}
     ]
-    done(broker.ask(ADMIN, DELETE_ACL, {"subject": "User:shop"}))
-    assert body_of(broker.ask(SHOP, GET_ACL, {"subject": "User:shop"})) is None and verdict("a") == (False, None)
+    done(broker.ask(ADMIN, remoting.DELETE_ACL, {"subject": "User:shop"}))
+    assert body_of(broker.ask(SHOP, remoting.GET_ACL, {"subject": "User:shop"})) is None and verdict("a") == (
+        False,
+        None,
+    )
 
 
 @case("acl-delegated-administration")
@@ -266,7 +272,7 @@ def delegated(ctx):
         broker.ask(
             ADMIN,
             *acl_request(
-                CREATE_ACL,
+                remoting.CREATE_ACL,
                 APP[0],
                 entry("Topic:shop-*", "Create,Delete"),
                 entry("Group:shop-*", "Create"),
@@ -279,12 +285,12 @@ def delegated(ctx):
         return json.dumps({key: [{name: n, "readQueueNums": 1, "writeQueueNums": 1} for n in names]}).encode()
 
     with broker.caller(APP) as c:
-        done(c.call(17, topic_fields("shop-a")))
-        done(c.call(18, {}, listed("topicConfigList", "topicName", ["shop-b", "shop-c"])))
-        done(c.call(225, {}, listed("groupConfigList", "groupName", ["shop-g"])))
-        done(c.call(215, {"topic": "shop-c"}))
-        done(c.call(17, topic_fields("shop-e")))
-        done(c.call(5002, {}, b'{"topicList":["shop-e"]}'))
+        done(c.call(remoting.UPDATE_TOPIC, topic_fields("shop-a")))
+        done(c.call(remoting.UPDATE_TOPICS, {}, listed("topicConfigList", "topicName", ["shop-b", "shop-c"])))
+        done(c.call(remoting.UPDATE_GROUPS, {}, listed("groupConfigList", "groupName", ["shop-g"])))
+        done(c.call(remoting.DELETE_TOPIC, {"topic": "shop-c"}))
+        done(c.call(remoting.UPDATE_TOPIC, topic_fields("shop-e")))
+        done(c.call(remoting.DELETE_TOPICS, {}, b'{"topicList":["shop-e"]}'))
         for code, fields, body, lacking in [
             (17, topic_fields("bank"), b"", "Create on Topic:bank"),
             (18, {}, listed("topicConfigList", "topicName", ["shop-d", "bank"]), "Create on Topic:bank"),
@@ -295,15 +301,15 @@ def delegated(ctx):
             (5002, {}, b'{"topicConfigList":[{"topicName":"shop-a"}],"topicList":["zoo"]}', "Delete on Topic:zoo"),
             (5003, {}, b'{"groupNameList":["shop-g"]}', "Delete on Group:shop-g"),
             (21, {"": "shop-a"}, b"", "List on Topic:*"),
-            (CONFIG, {}, b"", "Get on Cluster:DefaultCluster"),
+            (remoting.GET_CONFIG, {}, b"", "Get on Cluster:DefaultCluster"),
         ]:
             refused(c.call(code, fields, body), "lacks " + lacking)
-        done(broker.ask(ADMIN, *acl_request(CREATE_ACL, APP[0], entry("Cluster:DefaultCluster", "All"))))
-        done(c.call(CONFIG))
-        refused(c.call(*user_request(UPDATE_USER, APP[0], userType="Super")), "Need admin permission")
+        done(broker.ask(ADMIN, *acl_request(remoting.CREATE_ACL, APP[0], entry("Cluster:DefaultCluster", "All"))))
+        done(c.call(remoting.GET_CONFIG))
+        refused(c.call(*user_request(remoting.UPDATE_USER, APP[0], userType="Super")), "Need admin permission")
     assert {
         t
-        for t in remoting.java_json(broker.ask(ADMIN, 21).body.decode())["topicConfigTable"]
+        for t in remoting.java_json(broker.ask(ADMIN, remoting.ALL_TOPICS).body.decode())["topicConfigTable"]
         if t.startswith(("shop", "bank"))
     } == {"shop-a", "shop-b"}
 
@@ -324,11 +330,11 @@ def pop_entries(ctx):
             ({**mine, "topic": "Other"}, "topic:Other"),
             ({}, "topic:"),
         ]:
-            found = refusal(c.call(200151, {}, json.dumps({"acks": [mine, other]}).encode()))
+            found = refusal(c.call(remoting.BATCH_ACK, {}, json.dumps({"acks": [mine, other]}).encode()))
             assert found == (reason and "No default permission for " + reason), (other, found)
         refused(
             c.call(
-                200071,
+                remoting.LITE_SUBSCRIPTIONS,
                 {},
                 json.dumps(
                     {"subscriptionSet": [{"group": "billing", "topic": t} for t in ("Orders", "Other")]}
@@ -339,7 +345,7 @@ def pop_entries(ctx):
     refused(
         broker.ask(
             None,
-            PROBE,
+            remoting.CHECK_CLIENT,
             {"AccessKey": APP[0], "SignedText": "today", "TextSignature": guarded.text_signature(APP, "today")},
         ),
         "Check signature failed",
@@ -384,7 +390,9 @@ def tool(ctx):
     tenon("acl", "allow", "shop", "pub,sub", "Topic:shop-*", "Group:shop", "--from", "127.0.0.0/24,10.0.0.1")
     tenon("acl", "deny", "shop", "all", "Topic:shop-audit")
     for broker in brokers:
-        assert [refusal(broker.ask(SHOP, 310, {"b": topic})) is None for topic in ("shop-a", "shop-audit")] == [
+        assert [
+            refusal(broker.ask(SHOP, remoting.SEND, {"b": topic})) is None for topic in ("shop-a", "shop-audit")
+        ] == [
             True,
             False,
         ]
@@ -432,7 +440,7 @@ def tool(ctx):
 @case("acl-reload-never-opens")
 def reload_never_opens(ctx):
     """An emptied configuration file and SIGHUP leave both servers closed."""
-    for server, code in ((guarded.Broker(ctx).start(), PROBE), (guarded.NameServer(ctx).start(), 206)):
+    for server, code in ((guarded.Broker(ctx).start(), remoting.CHECK_CLIENT), (guarded.NameServer(ctx).start(), 206)):
         path = Path(server.argv()[-1])
         for text in ("", path.read_text().split("[[interceptor]]")[0]):
             path.write_text(text)
@@ -447,7 +455,7 @@ def white_list_notice(ctx):
     broker = guarded.Broker(ctx, "globalWhiteRemoteAddresses: ['10.*.*.*', '*.*.*.7']\n" + ACCOUNTS).start()
     assert "door=white_list" not in broker.output()
     for count, pattern in enumerate(("*", "10.0.0.1,*.*.*.*", "1-255.*.*.0-255", "*:*:*:*:*:*:*:*"), 1):
-        done(broker.ask(ADMIN, 53, {"globalWhiteAddrs": pattern}))
+        done(broker.ask(ADMIN, remoting.WHITE_LIST, {"globalWhiteAddrs": pattern}))
         wait_for(
             "the warning", lambda: broker.output().count("globalWhiteRemoteAddresses admits every address") == count
         )
@@ -491,7 +499,7 @@ def layouts(ctx):
     mount(conf / "acl", "..2030_01_01", {"plain_acl.yml": ACCOUNTS, "tools.yml": "accessKey: admin-key\n"})
     (conf / "plain_acl.yml").touch()
     broker.start()
-    done(ask(broker, APP, PROBE))
+    done(ask(broker, APP, remoting.CHECK_CLIENT))
     team = (
         "# ours\nglobalWhiteRemoteAddresses: [192.0.2.1]\naccounts:\n- {accessKey: team-key, secretKey: team-secret}\n"
     )
@@ -502,21 +510,24 @@ def layouts(ctx):
     )
     wait_for(
         "the new version",
-        lambda: refusal(ask(broker, APP, PROBE)) and ask(broker, ("team-key", "team-secret"), PROBE).code == 0,
+        lambda: (
+            refusal(ask(broker, APP, remoting.CHECK_CLIENT))
+            and ask(broker, ("team-key", "team-secret"), remoting.CHECK_CLIENT).code == 0
+        ),
     )
-    done(ask(broker, ADMIN, *user_request(CREATE_USER, SHOP[0], password=SHOP[1])))
+    done(ask(broker, ADMIN, *user_request(remoting.CREATE_USER, SHOP[0], password=SHOP[1])))
     assert (conf / "acl" / "team.yaml").read_text() == team and (conf / "plain_acl.yml").read_text() == ""
-    done(ask(broker, ADMIN, DELETE_USER, {"username": "team-key"}))
+    done(ask(broker, ADMIN, remoting.DELETE_USER, {"username": "team-key"}))
     restart(broker)
-    refused(ask(broker, ("team-key", "team-secret"), PROBE), "No acl config")
-    done(ask(broker, SHOP, PROBE))
+    refused(ask(broker, ("team-key", "team-secret"), remoting.CHECK_CLIENT), "No acl config")
+    done(ask(broker, SHOP, remoting.CHECK_CLIENT))
     assert (
         body_of(ask(broker, ADMIN, 54))["globalWhiteAddrs"] == ["192.0.2.1"]
         and "shop" not in (conf / "acl" / "team.yaml").read_text()
     )
     write(conf, "plain_acl.yml", "accounts:\n- {accessKey: other-key, secretKey: hidden-secret, admin: true}\n")
     broker.wait_logged("plain_acl.yml differ on the account other-key")
-    done(ask(broker, OTHER, PROBE))
+    done(ask(broker, OTHER, remoting.CHECK_CLIENT))
     assert "hidden" not in broker.output()
 
 
@@ -537,15 +548,18 @@ def java_5_keys(ctx):
     a secret."""
     root, broker = ("root", "hidden-1"), conf_broker(ctx, JAVA_5)
     broker.start()
-    refused(ask(broker, None, PROBE))
-    assert [(u["username"], u["userType"]) for u in body_of(ask(broker, root, LIST_USERS))] == [
+    refused(ask(broker, None, remoting.CHECK_CLIENT))
+    assert [(u["username"], u["userType"]) for u in body_of(ask(broker, root, remoting.LIST_USERS))] == [
         ("inner", "Super"),
         ("root", "Super"),
     ]
-    done(ask(broker, root, *user_request(UPDATE_USER, "root", password="changed")))
+    done(ask(broker, root, *user_request(remoting.UPDATE_USER, "root", password="changed")))
     restart(broker)
-    refused(ask(broker, root, PROBE))
-    assert b"hidden" not in done(ask(broker, ("root", "changed"), CONFIG)).body and "hidden" not in broker.output()
+    refused(ask(broker, root, remoting.CHECK_CLIENT))
+    assert (
+        b"hidden" not in done(ask(broker, ("root", "changed"), remoting.GET_CONFIG)).body
+        and "hidden" not in broker.output()
+    )
     assert [path.stat().st_mode & 0o077 for path in Path(broker.folder).rglob("config/accounts.yml")] == [0]
 
     folder = ctx.temp("files")
@@ -586,7 +600,7 @@ def sample_file(ctx):
     broker.write(sample.replace(": ''", ": the-secret"))
     broker.start()
     for user, code, fields, passes in [
-        ("operator", CREATE_USER, {}, True),
+        ("operator", remoting.CREATE_USER, {}, True),
         ("shop-app", 310, {"b": "orders"}, True),
         ("shop-app", 310, {"b": "other"}, False),
         ("monitor", 28, {}, True),
@@ -613,16 +627,16 @@ def many_accounts(ctx):
     broker = guarded.Broker(ctx, ACCOUNTS + many).start()
     before = cpu_seconds(broker)
     for n in range(5):
-        done(broker.ask(ADMIN, *acl_request(UPDATE_ACL, f"key-{n * 2000:05}", entry("Topic:new", "Pub"))))
+        done(broker.ask(ADMIN, *acl_request(remoting.UPDATE_ACL, f"key-{n * 2000:05}", entry("Topic:new", "Pub"))))
     cost = (cpu_seconds(broker) - before) / 5
-    assert len(body_of(broker.ask(ADMIN, LIST_USERS))) == 10_004
+    assert len(body_of(broker.ask(ADMIN, remoting.LIST_USERS))) == 10_004
     assert [
-        refusal(broker.ask((f"key-{n:05}", f"secret-{n:05}"), 310, {"b": topic})) is None
+        refusal(broker.ask((f"key-{n:05}", f"secret-{n:05}"), remoting.SEND, {"b": topic})) is None
         for n in (8000, 8001)
         for topic in (f"t{n}", "new")
     ] == [True, True, True, False]
     fails(
-        broker.ask(ADMIN, *acl_request(UPDATE_ACL, APP[0], entry("Topic:" + "x" * 3_000_000, "Pub"))),
+        broker.ask(ADMIN, *acl_request(remoting.UPDATE_ACL, APP[0], entry("Topic:" + "x" * 3_000_000, "Pub"))),
         "more than 4194304 bytes",
     )
     return f"{cost * 1000:.0f} ms of CPU a change"

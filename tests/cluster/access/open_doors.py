@@ -13,7 +13,6 @@ from tests.harness.pair import PATIENT, TOPIC, FakeSlave, naive, problem, succee
 from tests.harness.raft_group import Group, Node, details
 from tests.harness.web import Web
 
-DELETE_ACCOUNT = 51
 ASYNC, RAFT = "tenon.replication.async", "tenon.replication.raft"
 PEER = {"access_key": ADMIN[0], "secret_key": ADMIN[1]}
 AS_ADMIN = ["--access-key", ADMIN[0], "--secret-key", ADMIN[1]]
@@ -50,7 +49,7 @@ class Member(guarded.Guarded, Node):
         return self.start()
 
     def revoke(self, account):
-        return self.call(DELETE_ACCOUNT, {"accessKey": account[0]})
+        return self.call(remoting.DELETE_ACCOUNT, {"accessKey": account[0]})
 
     def names(self, node):
         """In its status, its findings, its metrics and its log."""
@@ -277,7 +276,7 @@ def open_node(ctx):
     )
 
     def change_is_not_confirmed(node):
-        answer = node.call(50, {"accessKey": "added-key", "secretKey": "added-secret"})
+        answer = node.call(remoting.PUT_ACCOUNT, {"accessKey": "added-key", "secretKey": "added-secret"})
         assert answer.code != 0, answer
         return "in force, but not on node 3" in answer.remark and "this replica only" not in answer.remark
 

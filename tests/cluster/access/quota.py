@@ -9,8 +9,9 @@ from tests.harness import Broker, case, grpc_site, guarded, remoting, wait_for
 from tests.harness.guarded import ADMIN, APP, OTHER, done
 from tests.harness.pair import TOPIC, fails, succeeds
 from tests.harness.raft_group import STEADY, Group
+from tests.harness.remoting import SEND, SEND_BATCH, SEND_V1
 
-BUSY, SEND_V1, ONE_WAY = 2, 10, 2
+BUSY, ONE_WAY = 2, 2
 LARGE, BATCH = b"x" * 10_000, guarded.batch(*[{}] * 600)
 LONG_NAMES = dict(
     zip(
@@ -36,13 +37,13 @@ def topics(ctx):
     pulls pass."""
     broker = grpc_site.lone(ctx, limits({"topic": "*", "messages": 1}, {"topic": "Wide", "messages": 100_000}))
     with broker.client() as c:
-        for code in (remoting.SEND_BATCH, remoting.SEND, SEND_V1):
+        for code in (SEND_BATCH, SEND, SEND_V1):
             topic = grpc_site.topic(broker, f"T{code}")
             header = c.send_header(topic, 0, batch=True)
             header = {LONG_NAMES[k]: v for k, v in header.items()} if code == SEND_V1 else header
             done(c.call(code, header, BATCH))
             over(c.call(code, header, BATCH), f"the topic {topic} is over its limit of 1 messages a second")
-            c.start(remoting.SEND, c.send_header(topic, 0), b"dropped", flag=ONE_WAY)
+            c.start(SEND, c.send_header(topic, 0), b"dropped", flag=ONE_WAY)
             over(c.send(topic, b"x"), topic)
             wait_for("the batch is readable", lambda topic=topic: len(c.read_queue(topic, 0)) == 600)
         for _ in range(5):
@@ -61,10 +62,7 @@ def rate(ctx):
         for _ in range(6):
             wait_for(
                 "a batch passes",
-                lambda: (
-                    c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), guarded.batch(*[{}] * 50)).code
-                    == 0
-                ),
+                lambda: c.call(SEND_BATCH, c.send_header(TOPIC, 0, batch=True), guarded.batch(*[{}] * 50)).code == 0,
             )
     assert time.monotonic() - began >= 1.5
 
@@ -79,7 +77,7 @@ def accounts(ctx):
     grpc_site.create(namesrv, [broker.with_topics()], "Orders", account=ADMIN)
 
     def send(account, topic):
-        return broker.ask(account, remoting.SEND, remoting.Client.send_header(topic, 0), LARGE)
+        return broker.ask(account, SEND, remoting.Client.send_header(topic, 0), LARGE)
 
     guarded.refused(send((OTHER[0], "wrong"), "Other"))
     done(send(OTHER, "Other"))

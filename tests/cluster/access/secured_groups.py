@@ -32,7 +32,6 @@ from tests.harness.raft_group import Group, Node, details
 
 ADMIN, PEER = ("operator", "secret-of-operator"), ("brokers", "secret-of-brokers")
 READERS = ALICE, BOB, CAROL = [(name, "secret-of-" + name) for name in ("alice-key", "bob-key", "carol-key")]
-PUT_ACCOUNT, DELETE_ACCOUNT, BROKER_CONFIG, REPLICA_STATE = 50, 51, 26, 9004
 SERVICE_NOT_AVAILABLE = 14
 
 
@@ -166,7 +165,7 @@ class Broker(Secured, Node):
         return refusal(self.pull_as(account)) is not None
 
     def revoke(self, account):
-        return self.call(DELETE_ACCOUNT, {"accessKey": account[0]})
+        return self.call(remoting.DELETE_ACCOUNT, {"accessKey": account[0]})
 
     def refuses_to_start(self, *words):
         fails(
@@ -347,7 +346,7 @@ def pair_changes(ctx):
     slave.write(accounts_file([CAROL]))
     wait_for("the slave's file reaches the master", lambda: master.denies(BOB))
     alice = {"accessKey": ALICE[0], "secretKey": ALICE[1], "defaultTopicPerm": "SUB", "defaultGroupPerm": "SUB"}
-    wait_for("the slave passes a command on", lambda: slave.call(PUT_ACCOUNT, alice).code == 0)
+    wait_for("the slave passes a command on", lambda: slave.call(remoting.PUT_ACCOUNT, alice).code == 0)
     assert master.admits(ALICE) and slave.admits(ALICE)
 
     slave.freeze()
@@ -367,11 +366,11 @@ def secrets(ctx):
     site = Site(ctx)
     master, slave = start_pair(site)
     poll = {"brokerName": "broker-a", "brokerAddr": "127.0.0.1:1", "brokerId": 9, "epoch": 0, "accounts": ""}
-    assert ALICE[1].encode() in master.call(REPLICA_STATE, poll).body
+    assert ALICE[1].encode() in master.call(remoting.REPLICA_STATE, poll).body
     with master.client(account=ALICE) as c:
-        for code in (REPLICA_STATE, harness.COMMAND, BROKER_CONFIG):
+        for code in (remoting.REPLICA_STATE, remoting.COMMAND, remoting.GET_CONFIG):
             refused(c.call(code, dict(poll, verb="offer-accounts")))
-    shown = [done(master.call(code)).body.decode() for code in (BROKER_CONFIG, 28, harness.STATUS)]
+    shown = [done(master.call(code)).body.decode() for code in (remoting.GET_CONFIG, 28, remoting.STATUS)]
     checked = harness.tool("config", "check", "broker", os.path.join(master.folder, "broker.toml"))
     assert not [text for text in [*shown, succeeds(checked), checked.stderr] if "secret-of" in text]
     assert_no_secrets(master, slave, site.namesrv)
@@ -528,7 +527,7 @@ def regains_tail(ctx):
     master.kill()
     slave.kill()
     lose_tail(master, end // 2)
-    asked = slave.start().call(9020, {"brokerName": "broker-a", "offset": 0, "bytes": 100})
+    asked = slave.start().call(remoting.READ_LOG_RANGE, {"brokerName": "broker-a", "offset": 0, "bytes": 100})
     assert (asked.code, asked.body) == (SERVICE_NOT_AVAILABLE, b"")
     assert master.start().status()["role"] == "master" and master.end() == end
 

@@ -118,7 +118,7 @@ def broker_port(ctx):
     broker = guarded.Broker(
         ctx, config={"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "8MiB"}}}
     ).with_topics()
-    besiege(broker, 26)
+    besiege(broker, remoting.GET_CONFIG)
 
     def takes_a_large_message():
         with broker.caller(ADMIN) as c:
@@ -139,7 +139,7 @@ def name_server_port(ctx):
 def unread_rejections(ctx):
     """Strangers send requests and do not read that they are rejected."""
     broker = cap(guarded.Broker(ctx).with_topics())
-    requests = memoryview(remoting.frame(26, binary=True) * 20_000)
+    requests = memoryview(remoting.frame(remoting.GET_CONFIG, binary=True) * 20_000)
     with contextlib.ExitStack() as stack:
         sent = {stack.enter_context(connected(broker.port)): 0 for _ in range(60)}
 
@@ -150,7 +150,7 @@ def unread_rejections(ctx):
             return "memory is short" in broker.output() or broker.process.process.poll() is not None
 
         wait_for("the broker closes one", pushed_out)
-        survives(broker, lambda: broker.ask(ADMIN, 26).code == 0)
+        survives(broker, lambda: broker.ask(ADMIN, remoting.GET_CONFIG).code == 0)
 
 
 @case("console")

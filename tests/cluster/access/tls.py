@@ -16,7 +16,6 @@ from tests.harness import GONE, HANG, case, cluster, remoting, sanitizers
 from tests.harness.certificates import Identity, authority, issue, openssl
 
 MIB = 1 << 20
-BROKER_CONFIG = 26
 
 
 class NameServer(harness.NameServer):
@@ -106,8 +105,8 @@ def modes(ctx):
         names, broker = NameServer(ctx, **table).start(), harness.Broker(ctx, None, config={"tls": table}).start()
         for address, code in (
             (names.address, remoting.CLUSTER_INFO),
-            (broker.address, BROKER_CONFIG),
-            (f"127.0.0.1:{broker.port - 2}", BROKER_CONFIG),
+            (broker.address, remoting.GET_CONFIG),
+            (f"127.0.0.1:{broker.port - 2}", remoting.GET_CONFIG),
         ):
             assert (served(address, None, code), served(address, client_context(), code)) == expected, (mode, address)
         if mode:
@@ -118,7 +117,7 @@ def modes(ctx):
 def self_signed(ctx):
     """The certificate is made for the first TLS client, once for both ports, and the log says so."""
     broker = harness.Broker(ctx, None).start()
-    assert served(broker.address, None, BROKER_CONFIG)
+    assert served(broker.address, None, remoting.GET_CONFIG)
     broker.stop()
     assert "self-signed certificate" not in broker.output()
     broker.start()

@@ -10,12 +10,10 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import Broker, case, disk_image, sized, wait_for
+from tests.harness import Broker, case, disk_image, remoting, sized, wait_for
 from tests.harness.archive_mixed import SCENARIOS, leave_archive_out
 from tests.harness.archive_site import (
-    CLEAN_LOG,
     COMPACT,
-    DELETE_TOPIC,
     LONG,
     SEGMENT,
     Bucket,
@@ -103,7 +101,7 @@ def kills(ctx, kind, power=False):
                 for book in (ledger, prices)
             ]
             for n in setup.nodes:
-                n.call(CLEAN_LOG)
+                n.call(remoting.DELETE_EXPIRED)
             ledger.wait_for_more(rng.randrange(40, 100))
             master.kill()
             if power:
@@ -194,7 +192,7 @@ def absent(ctx):
     expire_everywhere(leader(), nodes)
     away = group.followers()[0]
     group[away].stop()
-    group.call(DELETE_TOPIC, {"topic": TOPIC})
+    group.call(remoting.DELETE_TOPIC, {"topic": TOPIC})
     create(leader)
     group.ledger = Ledger(TOPIC)
     group.fill(20)
@@ -237,7 +235,7 @@ def two_masters(ctx):
     objects, rival = bucket.objects(), bucket.catalogs()[0].with_name("000000000001-rival")
     rival.write_bytes(b"x")
     os.utime(rival, (time.time() + 3600,) * 2)
-    done(broker.call(DELETE_TOPIC, {"topic": TOPIC}))
+    done(broker.call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     wait_for("deletions wait", lambda: broker.output().count("nothing is deleted") > 4)
     assert bucket.objects() == objects
     fails(bucket.tool("restore", "--store", ctx.temp("store")), "--catalog", rival.name)

@@ -9,7 +9,7 @@ from pathlib import Path
 from tests import harness
 from tests.compat.releases import built_bin
 from tests.harness import Broker, NameServer, case, cluster, merged, remoting, tool, wait_for
-from tests.harness.archive_site import COMPACT, DELETE_TOPIC, Bucket, expire, fails_with, lone, read, set_topic
+from tests.harness.archive_site import COMPACT, Bucket, expire, fails_with, lone, read, set_topic
 from tests.harness.grpc_site import KEYS, connect, with_grpc
 from tests.harness.grpc_wire import expect, message
 from tests.harness.keyed_site import by_hash, places
@@ -57,7 +57,7 @@ def batches(ctx, kind):
     setup = kind(ctx, {"storage_wrapper": Bucket(ctx).config()["storage_wrapper"]})
     setup.form()
     setup.settle()
-    done(setup.master().call(DELETE_TOPIC, {"topic": TOPIC}))  # a Raft group begins with a plain one
+    done(setup.master().call(remoting.DELETE_TOPIC, {"topic": TOPIC}))  # a Raft group begins with a plain one
     wait_for("the topic", lambda: set_topic(setup.master(), COMPACT).code == 0, every=0.2)
     responses = [send_numbers(setup.master(), numbers) for numbers in (range(3), range(3, 200))]
     assert all(sent.ext["dividedBatch"] == "true" for sent, _ in responses)

@@ -13,9 +13,7 @@ import time
 from tests import harness
 from tests.harness import Broker, NameServer, case, packed, remoting, wait_for
 from tests.harness.archive_site import (
-    CLEAN_LOG,
     COMPACT,
-    DELETE_TOPIC,
     FILLER,
     HASTY,
     LONG,
@@ -47,6 +45,7 @@ from tests.harness.pair import (
     succeeds,
 )
 from tests.harness.pop_client import Consumer, put_group, send
+from tests.harness.remoting import DELETE_EXPIRED, DELETE_TOPIC, EARLIEST_TIME, MAX_OFFSET, SEARCH_OFFSET, VIEW
 from tests.harness.web import Web, done, give_up
 
 
@@ -90,7 +89,7 @@ def wait_archive_only(broker, count):
 def assert_held(broker, receipt):
     """Over several rounds of retention."""
     for _ in range(5):
-        done(broker.call(CLEAN_LOG))
+        done(broker.call(DELETE_EXPIRED))
         time.sleep(0.1)
         assert log_min(broker) <= receipt.physical, "the segment is deleted"
 
@@ -167,7 +166,7 @@ def shorter(ctx):
         moved = c.pull(TOPIC, 0, 0)
         assert (moved.code, moved.ext["nextBeginOffset"]) == (21, "3"), moved
         assert [r.body for r in c.query(TOPIC, "k")[1]] == [b"new"]
-        assert c.offset(remoting.SEARCH_OFFSET, TOPIC, 0, timestamp=0) == 3
+        assert c.offset(SEARCH_OFFSET, TOPIC, 0, timestamp=0) == 3
     assert Consumer(broker, topic=TOPIC).take(1)[0].body == b"new"
     assert len(read(broker, "Plain")) == 3 and report(broker)["oldestMs"] == read(broker)[0].stored
     done(set_topic(broker, "+reserve.time=2", queues=1))
@@ -188,19 +187,18 @@ def answers(broker, records):
             "all": [r.raw for r in c.read_queue(TOPIC, 0)],
             "tagged": tagged,
             "each": [done(c.pull(TOPIC, 0, r.offset, 1)).body for r in records],
-            "times": [c.offset(remoting.SEARCH_OFFSET, TOPIC, 0, timestamp=ms, boundaryType="LOWER") for ms in times],
+            "times": [c.offset(SEARCH_OFFSET, TOPIC, 0, timestamp=ms, boundaryType="LOWER") for ms in times],
             # Of an inner batch, the log names the first message and the archive the last.
             "last times": [
-                records[c.offset(remoting.SEARCH_OFFSET, TOPIC, 0, timestamp=ms, boundaryType="UPPER")].stored
-                for ms in times
+                records[c.offset(SEARCH_OFFSET, TOPIC, 0, timestamp=ms, boundaryType="UPPER")].stored for ms in times
             ],
-            "earliest": c.offset(remoting.EARLIEST_TIME, TOPIC, 0),
+            "earliest": c.offset(EARLIEST_TIME, TOPIC, 0),
             "keys": [
                 [r.raw for r in c.query(TOPIC, key, count=n)[1]]
                 for key in ("k3", f"id{17:030}", "none")
                 for n in (2, 64)
             ],
-            "ids": [done(c.call(remoting.VIEW, {"offset": r.physical})).body for r in records],
+            "ids": [done(c.call(VIEW, {"offset": r.physical})).body for r in records],
         }
 
 
@@ -228,7 +226,7 @@ def same_reads(ctx, more, codecs=(None,)):
     assert expected["keys"][2] == [records[17].raw]
     consumer = Consumer(broker, topic=TOPIC)
     unsettled = consumer.take(1)[0]
-    wait_for("the first segment expires", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) > 0)
+    wait_for("the first segment expires", lambda: broker.call(DELETE_EXPIRED).code == 0 and log_min(broker) > 0)
     assert log_min(broker) < records[-1].physical
     for _ in ("partly archived", "all archived"):
         border = log_min(broker)
@@ -244,7 +242,7 @@ def same_reads(ctx, more, codecs=(None,)):
     with broker.client() as c:
         assert c.view(records[100].physical)[1][0].raw == records[100].raw and c.view(records[0].physical + 9)[0] == 1
         give_up(c, "G", sent)
-        wait_for("the dead letter", lambda: c.offset(remoting.MAX_OFFSET, "%DLQ%G", 0) == 1)
+        wait_for("the dead letter", lambda: c.offset(MAX_OFFSET, "%DLQ%G", 0) == 1)
     restart(broker)
     consumer = Consumer(broker, topic=TOPIC)
     assert sorted(r.body for r in consumer.take(121)) == sorted(r.body for r in records)
@@ -334,7 +332,7 @@ def small_cache(ctx):
     ledger = Ledger(TOPIC, 12)
     ledger.fill(broker, 180, 100_000)
     done(set_topic(broker, LONG, queues=2))  # the other queues keep their messages
-    wait_for("two segments expire", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) >= 16 << 20)
+    wait_for("two segments expire", lambda: broker.call(DELETE_EXPIRED).code == 0 and log_min(broker) >= 16 << 20)
     done(set_topic(broker, LONG, queues=12))
     with concurrent.futures.ThreadPoolExecutor(12) as pool:
         assert list(pool.map(lambda queue: len(read(broker, queue=queue)), range(12))) == [15] * 12
@@ -544,7 +542,7 @@ def outage(ctx):
             restart(broker)
             with broker.client() as c:
                 fails_with(c.pull(TOPIC, 0, 0), "archive", reason)
-                fails_with(c.call(remoting.VIEW, {"offset": ledger.receipts[5].physical}), "archive", reason)
+                fails_with(c.call(VIEW, {"offset": ledger.receipts[5].physical}), "archive", reason)
                 assert c.query(TOPIC, "key-5")[0] == 1 and min_offset(broker) == 0
             shutil.rmtree(os.path.join(broker.store, "plugins", "tenon.archive", "catalog"), ignore_errors=True)
         kept = ledger.fill(broker, 1)
@@ -609,7 +607,7 @@ def frozen(ctx):
         path.unlink()
         os.link(pipe, path)
     with broker.client() as stuck, broker.client() as c:
-        waiting = [stuck.start(remoting.VIEW, {"offset": ledger.receipts[n].physical}) for n in range(60)]
+        waiting = [stuck.start(VIEW, {"offset": ledger.receipts[n].physical}) for n in range(60)]
         try:
             fresh = ledger.send(c, props={"UNIQ_KEY": "fresh"})
             wait_for("a pull", lambda: c.pull(TOPIC, fresh.queue, fresh.offset).code == 0)

@@ -10,7 +10,6 @@ from tests import harness
 from tests.harness import Broker, NameServer, case, merged, remoting, tool, wait_for
 from tests.harness.archive_site import (
     COMPACT,
-    DELETE_TOPIC,
     LONG,
     Bucket,
     expire,
@@ -104,7 +103,7 @@ def new_groups_archived(ctx):
         restart(broker)
     assert min_offset(broker) == 0 and len(read(broker)) == 8
     assert texts(Consumer(broker, "oldest", TOPIC).take(8)) == list("01234567")
-    done(broker.call(DELETE_TOPIC, {"topic": TOPIC}))
+    done(broker.call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     done(set_topic(broker, LONG, queues=1))
     send(broker, ["again"], TOPIC)
     assert start_of(broker) == 0

@@ -15,29 +15,16 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 from tests import harness
 from tests.harness import Broker, case, merged, remoting, wait_for
-from tests.harness.archive_site import (
-    CLEAN_LOG,
-    DELETE_TOPIC,
-    FILLER,
-    HASTY,
-    LONG,
-    Bucket,
-    expire,
-    lone,
-    read,
-    report,
-    restart,
-    roll,
-    set_topic,
-)
+from tests.harness.archive_site import FILLER, HASTY, LONG, Bucket, expire, lone, read, report, restart, roll, set_topic
 from tests.harness.audit import segment_path
 from tests.harness.findings import ever_found, wait_ended, wait_found
 from tests.harness.pair import TOPIC, Pair, fails, kill_in_doubt, log_min, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
+from tests.harness.remoting import DELETE_EXPIRED, DELETE_TOPIC, UPDATE_OFFSET
 from tests.harness.slow_bucket import SlowBucket
 from tests.harness.web import done
 
-COMMIT, NOT_FOUND, OFFSET_MOVED = 15, 19, 21
+NOT_FOUND, OFFSET_MOVED = 19, 21
 UNAVAILABLE, REJECTS = 14, "archive_rejects_sends"
 
 
@@ -353,13 +340,13 @@ def ahead_cold(ctx):
     that end, among messages that it would have to download."""
     broker, _ = lone(ctx, "", queues=1)
     fill(broker, "kept", 20)
-    done(broker.call(COMMIT, {"consumerGroup": "Ahead", "topic": TOPIC, "queueId": 0, "commitOffset": 20}))
+    done(broker.call(UPDATE_OFFSET, {"consumerGroup": "Ahead", "topic": TOPIC, "queueId": 0, "commitOffset": 20}))
     end = roll(broker)
     restart(broker)
     kill_in_doubt(broker)
     new = fill(broker.start(), "new", 60)
     done(set_topic(broker, LONG, queues=1))
-    wait_for("the segment expires", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) >= end, every=0.1)
+    wait_for("the segment expires", lambda: broker.call(DELETE_EXPIRED).code == 0 and log_min(broker) >= end, every=0.1)
     restart(broker)
     assert Consumer("Ahead", 50).read(broker) == new
 

@@ -6,8 +6,8 @@ import subprocess
 import sys
 
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, case, cluster, guarded, tool, wait_for
-from tests.harness.archive_site import RETENTION, Bucket, expire, min_offset, read
+from tests.harness import HANG, Broker, NameServer, case, cluster, guarded, remoting, tool, wait_for
+from tests.harness.archive_site import Bucket, expire, min_offset, read
 from tests.harness.attribute_site import MESSAGE_ILLEGAL, in_force, inherit, keyless
 from tests.harness.browser import Browser
 from tests.harness.findings import wait_ended, wait_found
@@ -131,9 +131,9 @@ def inherited_finding(ctx):
 def rights(ctx):
     """The list of all topics would show those that an account is denied."""
     broker = guarded.Broker(ctx).with_topics()
-    done(broker.ask(guarded.WIDE, RETENTION, {"topic": "Other"}))
+    done(broker.ask(guarded.WIDE, remoting.GET_RETENTION, {"topic": "Other"}))
     for fields in ({"topic": "Orders"}, {"topic": ""}, {}):
-        guarded.refused(broker.ask(guarded.WIDE, RETENTION, fields))
+        guarded.refused(broker.ask(guarded.WIDE, remoting.GET_RETENTION, fields))
 
 
 @case("without-the-archive")

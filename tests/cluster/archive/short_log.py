@@ -12,10 +12,7 @@ from tests import harness
 from tests.harness import Broker, NameServer, case, guarded, remoting, tool, wait_for
 from tests.harness.archive_mixed import give_archive, leave_archive_out
 from tests.harness.archive_site import (
-    CLEAN_LOG,
-    DELETE_TOPIC,
     LONG,
-    RETENTION,
     Bucket,
     expire,
     fails_with,
@@ -34,7 +31,6 @@ from tests.harness.pop_client import Consumer, ok, put_group, send, texts
 from tests.harness.servers import merged, verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
-SEND_BACK, END_TRANSACTION, DELETE_GROUP = 36, 37, 207
 GROUP = "billing"
 RETRIES, LETTERS = "%RETRY%" + GROUP, "%DLQ%" + GROUP
 HALVES = "RMQ_SYS_TRANS_HALF_TOPIC"
@@ -53,7 +49,7 @@ def send_back(broker, level, body="failed"):
     """Level -1 makes a dead letter. Returns the copy once it is in its topic."""
     phys, _ = sent(broker, body)
     broker.wait_dispatched()
-    ok(broker.call(SEND_BACK, {"offset": phys, "group": GROUP, "delayLevel": level}))
+    ok(broker.call(remoting.SEND_BACK, {"offset": phys, "group": GROUP, "delayLevel": level}))
     return wait_for(body, lambda: found(broker, body, LETTERS if level < 0 else RETRIES))
 
 
@@ -68,7 +64,9 @@ def clean_up_to(phys, master, *replicas):
     nodes = (master, *replicas)
     wait_for(
         "the segments in front expire",
-        lambda: all([n.call(CLEAN_LOG).code == 0 and log_min(n) >= phys // SEGMENT * SEGMENT for n in nodes]),
+        lambda: all(
+            [n.call(remoting.DELETE_EXPIRED).code == 0 and log_min(n) >= phys // SEGMENT * SEGMENT for n in nodes]
+        ),
         every=0.1,
     )
     time.sleep(0.5)  # some more rounds
@@ -76,7 +74,7 @@ def clean_up_to(phys, master, *replicas):
 
 def commit_half(broker, phys, offset):
     fields = {"producerGroup": "raw-producer", "commitOrRollback": 8, "msgId": "H1"}
-    ok(broker.call(END_TRANSACTION, fields | {"tranStateTableOffset": offset, "commitLogOffset": phys}))
+    ok(broker.call(remoting.END_TRANSACTION, fields | {"tranStateTableOffset": offset, "commitLogOffset": phys}))
     wait_for("the commit", lambda: found(broker, "half"))
 
 
@@ -178,14 +176,16 @@ def never_returns(ctx):
     ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": GROUP, "topic": RETRIES, "queueId": 0, "commitOffset": 0}))
     switch("100-hours-ahead")
     believe_clock(broker)
-    wait_for("the retry expires", lambda: broker.call(CLEAN_LOG).code == 0 and min_offset(broker, RETRIES) == 1)
+    wait_for(
+        "the retry expires", lambda: broker.call(remoting.DELETE_EXPIRED).code == 0 and min_offset(broker, RETRIES) == 1
+    )
     broker.wait_logged("overtaken", RETRIES, "missed=1")
 
 
 @case("group-deleted")
 def group_deleted(ctx):
     broker, _ = with_unread_retry(ctx)
-    ok(verdict(broker, DELETE_GROUP, {"groupName": GROUP}))
+    ok(verdict(broker, remoting.DELETE_GROUP, {"groupName": GROUP}))
     expire(broker)
 
 
@@ -221,7 +221,9 @@ def half_is_carried(ctx):
     phys, _ = send_half(broker)
     roll(broker)
     switch("hour-ahead")
-    wait_for("the first segment expires", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) > phys)
+    wait_for(
+        "the first segment expires", lambda: broker.call(remoting.DELETE_EXPIRED).code == 0 and log_min(broker) > phys
+    )
     last = read(broker, HALVES)[-1]
     commit_half(broker, last.physical, last.offset)
 
@@ -314,7 +316,7 @@ def following(ctx):
     site("topic", "create", RETRIES, "--retention", "broker")
     wait_for("a retention of its own wins", lambda: min_offset(broker, RETRIES) == 1)
     site("archive", "flush")
-    for code, fields in ((DELETE_TOPIC, {"topic": TOPIC}), (DELETE_GROUP, {"groupName": GROUP})):
+    for code, fields in ((remoting.DELETE_TOPIC, {"topic": TOPIC}), (remoting.DELETE_GROUP, {"groupName": GROUP})):
         ok(verdict(broker, code, fields))
         site("archive", "flush")
         assert texts(read(broker, LETTERS)) == ["pending", "discarded"]
@@ -383,8 +385,8 @@ def flush(ctx):
 @case("flush-rights")
 def flush_rights(ctx):
     broker = guarded.Broker(ctx).with_topics()
-    guarded.refused(broker.ask(guarded.WIDE, RETENTION, {"topic": "Other", "flush": 0}))
-    assert json.loads(ok(broker.ask(guarded.ADMIN, RETENTION, {"flush": 0})).body)["done"]
+    guarded.refused(broker.ask(guarded.WIDE, remoting.GET_RETENTION, {"topic": "Other", "flush": 0}))
+    assert json.loads(ok(broker.ask(guarded.ADMIN, remoting.GET_RETENTION, {"flush": 0})).body)["done"]
 
 
 @case("empty-reserve-time")

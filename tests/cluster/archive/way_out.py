@@ -8,10 +8,8 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import Broker, case, merged, wait_for
+from tests.harness import Broker, case, merged, remoting, wait_for
 from tests.harness.archive_site import (
-    CLEAN_LOG,
-    DELETE_TOPIC,
     LONG,
     SEGMENT,
     Bucket,
@@ -48,7 +46,7 @@ def each(name, **variants):
 
 
 def delete(master, topic=TOPIC):
-    done(master.call(DELETE_TOPIC, {"topic": topic}))
+    done(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
 
 
 def shorten(master):
@@ -62,7 +60,7 @@ def send_noise(client, topic=TOPIC):
 def wait_expired(end, *nodes):
     wait_for(
         "the segments expire",
-        lambda: all([n.call(CLEAN_LOG).code == 0 and log_min(n) >= end for n in nodes]),
+        lambda: all([n.call(remoting.DELETE_EXPIRED).code == 0 and log_min(n) >= end for n in nodes]),
         every=0.1,
     )
 
@@ -226,7 +224,7 @@ def many_deleted(ctx):
         end = roll(broker)
         roll(broker)
         for _ in range(10):
-            done(broker.call(CLEAN_LOG))
+            done(broker.call(remoting.DELETE_EXPIRED))
             time.sleep(0.1)
         assert log_min(broker) < end
     expire(broker)
@@ -252,7 +250,7 @@ def not_shared(ctx, variant):
         wait_for(
             "the transfer", lambda: group.leader() == other or raft(first, "transfer", "--to", other).returncode == 0
         )
-    group.call(DELETE_TOPIC, {"topic": TOPIC})
+    group.call(remoting.DELETE_TOPIC, {"topic": TOPIC})
     master = group[group.leader()]
     for _ in range(2):
         expire(master, *(n for n in group.nodes.values() if n is not master))

@@ -12,7 +12,6 @@ from tests.compat.releases import built_bin
 from tests.harness import Broker, NameServer, case, remoting, sanitizers, wait_for
 from tests.harness.archive_site import (
     COMPACT,
-    DELETE_TOPIC,
     FILLER,
     LONG,
     Bucket,
@@ -73,7 +72,7 @@ def hanging_upload(ctx):
         assert web.scrape().one("tenon_archive_upload_overdue_seconds") >= 5
         broker.wait_logged("s overdue")
         wait_found(broker, "archive_behind", "topic Slow")
-        done(broker.call(DELETE_TOPIC, {"topic": "Slowly-deleted"}))
+        done(broker.call(remoting.DELETE_TOPIC, {"topic": "Slowly-deleted"}))
         done(set_topic(broker, LONG, "Slowly-deleted", 1))
         send(broker, ["new"], "Slowly-deleted")
     expire(broker)
@@ -206,7 +205,7 @@ def maps_expire(ctx):
     broker.config["storage_wrapper"][0]["options"]["upload_every"] = "200ms"
     restart(broker)
     for name in sent:
-        done(broker.call(DELETE_TOPIC, {"topic": name}))
+        done(broker.call(remoting.DELETE_TOPIC, {"topic": name}))
     wait_for("the maps go", lambda: not list(maps.iterdir()))
 
 

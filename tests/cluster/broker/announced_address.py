@@ -7,8 +7,7 @@ from tests.harness import Broker, NameServer, case, wait_for
 from tests.harness.pair import TOPIC, Pair, route_of, succeeds
 from tests.harness.pop_client import ok
 from tests.harness.proxy import Proxy
-
-UPDATE_CONFIG, GET_CONFIG = 25, 26
+from tests.harness.remoting import GET_CONFIG, UPDATE_CONFIG
 
 
 def update(broker, text):

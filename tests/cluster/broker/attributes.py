@@ -6,11 +6,10 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import HANG, Broker, case, merged, wait_for
+from tests.harness import HANG, Broker, case, merged, remoting, wait_for
 from tests.harness.attribute_site import (
     MESSAGE_ILLEGAL,
     REQUIRED,
-    UPDATE_TOPICS,
     change,
     change_group,
     example,
@@ -35,8 +34,6 @@ from tests.harness.pair import (
     wait_tables,
 )
 from tests.harness.raft_group import Group
-
-CLEAN_LOG = 329
 
 
 @case("declared")
@@ -71,7 +68,7 @@ def unsupported(ctx):
     Ledger("Other").fill(broker, 30, 20_000)
     broker.stop()
     del broker.config["feature"]
-    done(broker.start().call(CLEAN_LOG))
+    done(broker.start().call(remoting.DELETE_EXPIRED))
     wait_for("a verdict", lambda: log_min(broker) or "attribute_unsupported" in findings(broker))
     time.sleep(0.5)  # some rounds of retention
     assert log_min(broker) == 0
@@ -140,7 +137,7 @@ def inherited(ctx):
     broker.start().wait_logged("without effect until it is set again")
     done(change(broker, "+message.type=NORMAL"))
     copy = dict(broker.topics()[TOPIC], attributesInForce=REQUIRED)
-    done(broker.call(UPDATE_TOPICS, body=json.dumps({"topicConfigList": [copy]}).encode()))
+    done(broker.call(remoting.UPDATE_TOPICS, body=json.dumps({"topicConfigList": [copy]}).encode()))
     assert (keyless(broker), in_force(broker)) == ({0}, None)
     done(change(broker, "+keys=REQUIRED"))
     assert keyless(broker) == {MESSAGE_ILLEGAL}

@@ -10,10 +10,8 @@ from tests import harness
 from tests.harness import HANG, case, certificates, cluster, free_port, guarded, remoting, wait_for
 from tests.harness.conf_files import MODEST, FileBroker, converted, hang_up, refused, run, write
 
-UPDATE_CONFIG, GET_CONFIG, NAMESRV_CONFIG = 25, 26, 319
 
-
-def settings(server, code=GET_CONFIG):
+def settings(server, code=remoting.GET_CONFIG):
     return dict(line.split("=", 1) for line in server.call(code).body.decode().splitlines())
 
 
@@ -105,8 +103,8 @@ def conf_secured(ctx):
     refused(broker.folder, "broker.conf", MODEST + text, "HA port", "allowed_slaves", env=broker.env)
     broker.conf(text + 'tenon.replication.options.allowed_slaves=["127.0.0.1"]').start()
     with remoting.Client(broker.address, HANG, tls=ssl.create_default_context(cafile=authority.certificate)) as c:
-        assert "AclException" in c.call(GET_CONFIG).remark
-        assert b"aclEnable=true" in c.call(GET_CONFIG, guarded.signed(guarded.ADMIN, {})).body
+        assert "AclException" in c.call(remoting.GET_CONFIG).remark
+        assert b"aclEnable=true" in c.call(remoting.GET_CONFIG, guarded.signed(guarded.ADMIN, {})).body
     assert broker.tool("reload").returncode == 1
     assert (
         broker.tool("reload", "--access-key", guarded.ADMIN[0], "--secret-key", guarded.ADMIN[1]).stdout
@@ -517,7 +515,7 @@ def reload_broker(ctx):
     assert "No such file" in hang_up(broker, "not reloaded")
     assert settings(broker)["maxMessageSize"] == "1024"
 
-    assert broker.call(UPDATE_CONFIG, body=b"traceOn=true").code == 0
+    assert broker.call(remoting.UPDATE_CONFIG, body=b"traceOn=true").code == 0
     broker.conf(base + "brokerPermission=4\ntraceOn=false\n")
     log = hang_up(broker)
     assert (
@@ -558,7 +556,7 @@ class FileNameServer(harness.NameServer):
 def reload_name_server(ctx):
     """A name server from a properties file; log levels follow a reload."""
     namesrv = FileNameServer(ctx).conf("tenon.log.levels.config=off\n").start()
-    assert namesrv.call(100, {"namespace": "n", "key": "k", "value": "v"}).code == 0
+    assert namesrv.call(remoting.PUT_KV, {"namespace": "n", "key": "k", "value": "v"}).code == 0
     assert os.path.exists(os.path.join(namesrv.folder, "namesrv", "kvConfig.json"))
     log = hang_up(namesrv.conf("orderMessageEnable=true\nscanNotActiveBrokerInterval=1000\n"))
     assert (
@@ -566,7 +564,7 @@ def reload_name_server(ctx):
         and "restart keys=namesrv.scan_interval_ms " in log
     ), log
     hang_up(namesrv.conf("orderMessageEnable=perhaps\n"), "not reloaded")
-    assert settings(namesrv, NAMESRV_CONFIG)["orderMessageEnable"] == "true"
+    assert settings(namesrv, remoting.GET_NAMESRV_CONFIG)["orderMessageEnable"] == "true"
 
 
 class Dev(harness.Server):

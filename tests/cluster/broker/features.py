@@ -5,11 +5,11 @@ import os
 import sys
 
 from tests import harness
-from tests.harness import case, remoting, wait_for
+from tests.harness import case, wait_for
 from tests.harness.findings import findings, wait_found
+from tests.harness.remoting import CHECK_BACK, CLEAN_UNUSED, END_TRANSACTION, HEARTBEAT, SEND_BACK
 
 DELAY, TIMER, TRANSACTION = (f"tenon.feature.{name}" for name in ("delay", "timer", "transaction"))
-SEND_BACK, END, CHECK_BACK, CLEAN_TOPICS = 36, 37, 39, 316
 HALF = {"TRAN_MSG": "true", "PGROUP": "P"}
 
 
@@ -35,7 +35,7 @@ def needs(response, feature):
 
 def commit(c, half):
     return c.call(
-        END,
+        END_TRANSACTION,
         {
             "producerGroup": "P",
             "tranStateTableOffset": half.ext["queueOffset"],
@@ -87,7 +87,7 @@ def without_timer(ctx):
         needs(send(c, "early", TIMER_DELAY_SEC=600, **HALF), TIMER)
         assert "stays pending" in commit(c, half).remark
         assert commit(c, send(c, "plain half", **HALF)).code == 0
-        assert c.call(CLEAN_TOPICS).code == 0
+        assert c.call(CLEAN_UNUSED).code == 0
         assert bodies(c) == ["plain half"] and "timerCongestNum" not in broker.runtime()
     broker.wait_logged(TRANSACTION, "stays pending")
     broker.stop()
@@ -148,9 +148,7 @@ def damaged_records(ctx):
         flip_bit(broker, response)
     with broker.start().client() as c:
         wait_for("the sound scheduled message", lambda: bodies(c) == ["scheduled"])
-        c.start(
-            remoting.HEARTBEAT, body=json.dumps({"clientID": "p", "producerDataSet": [{"groupName": "P"}]}).encode()
-        )
+        c.start(HEARTBEAT, body=json.dumps({"clientID": "p", "producerDataSet": [{"groupName": "P"}]}).encode())
         while (asked := c.read()).code != CHECK_BACK:
             pass
         assert asked.ext["transactionId"] == "sound"

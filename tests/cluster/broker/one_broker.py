@@ -9,8 +9,6 @@ import sys
 from tests import harness
 from tests.harness import case, remoting, sanitizers, topic_fields, wait_for
 
-DELETE_TOPIC, TOPIC_LIST, TOPIC_STATS, UPDATE_GROUP, DELETE_GROUP, ALL_GROUPS = 215, 18, 202, 200, 207, 201
-LOCK, CONSUME_STATS, UPDATE_CONFIG, MEMBERS, ALL_OFFSETS = 41, 208, 25, 38, 43
 MIB = 1 << 20
 
 
@@ -66,7 +64,7 @@ def read_config(broker, name):
 def deleted_stays_deleted(ctx, others):
     broker = harness.Broker(ctx, None, config={"query": {"flush_consumer_offset_ms": 100}}).start()
     with broker.client() as c:
-        done(c.call(TOPIC_LIST, body=topic_list(["T"] + [f"Other{i}" for i in range(others)])))
+        done(c.call(remoting.UPDATE_TOPICS, body=topic_list(["T"] + [f"Other{i}" for i in range(others)])))
         for i in range(others):
             done(commit(c, 0, topic=f"Other{i}"))
         for _ in range(5):
@@ -76,12 +74,14 @@ def deleted_stays_deleted(ctx, others):
     broker.stop()
     broker.config["query"]["flush_consumer_offset_ms"] = 600000
     broker.start()
-    done(broker.call(DELETE_TOPIC, {"topic": "T"}))
+    done(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
     broker.create_topic("Last")
     broker.kill()
     broker.start()
     assert (
-        "T" not in broker.topics() and "Last" in broker.topics() and b"T@G" not in done(broker.call(ALL_OFFSETS)).body
+        "T" not in broker.topics()
+        and "Last" in broker.topics()
+        and b"T@G" not in done(broker.call(remoting.ALL_OFFSETS)).body
     )
     broker.create_topic("T", 1)
     with broker.client() as c:
@@ -147,30 +147,34 @@ def names_and_counts(ctx):
         )
         rejected(c.call(remoting.UPDATE_TOPIC, topic_fields("T", 10_000_000)), "10000000", "65536")
         rejected(
-            c.call(TOPIC_LIST, body=topic_list(f"T{i}" for i in range(10001))),
+            c.call(remoting.UPDATE_TOPICS, body=topic_list(f"T{i}" for i in range(10001))),
             "topics in one request",
             "the limit is 10000",
         )
-        rejected(c.call(TOPIC_LIST, body=b'{"topicConfigList":[' + b"0," * 4_000_000 + b"0]}"), "the limit is 1000000")
-        rejected(c.call(TOPIC_LIST, body=b"[" * 100_000))
-        rejected(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "g" * 256}).encode()), "the limit is 255")
         rejected(
-            c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G", "retryQueueNums": 10**7}).encode()),
+            c.call(remoting.UPDATE_TOPICS, body=b'{"topicConfigList":[' + b"0," * 4_000_000 + b"0]}"),
+            "the limit is 1000000",
+        )
+        rejected(c.call(remoting.UPDATE_TOPICS, body=b"[" * 100_000))
+        rejected(c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": "g" * 256}).encode()), "the limit is 255")
+        rejected(
+            c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": "G", "retryQueueNums": 10**7}).encode()),
             "the limit is 65536",
         )
         rejected(
-            c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G", "note": "n" * MIB}).encode()), "the limit is 8192"
+            c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": "G", "note": "n" * MIB}).encode()),
+            "the limit is 8192",
         )
         rejected(commit(c, 1, group="g" * MIB), "the limit is 255")
         rejected(commit(c, 1, topic="t" * MIB), "the limit is 262")
         rejected(c.pull("T", 0, 0, group="g" * MIB), "does not exist")
         rejected(c.pull("T", 0, 0, expression="e" * (MIB + 1)), "the limit is 1048576")
-        rejected(c.call(UPDATE_CONFIG, body=b"a=b\n" * MIB), "the limit is 65536")
+        rejected(c.call(remoting.UPDATE_CONFIG, body=b"a=b\n" * MIB), "the limit is 65536")
         locks = {"consumerGroup": "G", "clientId": "c", "mqSet": [{"queueId": i} for i in range(65537)]}
-        rejected(c.call(LOCK, body=json.dumps(locks).encode()), "the limit is 65536")
+        rejected(c.call(remoting.LOCK, body=json.dumps(locks).encode()), "the limit is 65536")
 
         done(c.call(remoting.UPDATE_TOPIC, topic_fields("Wide", 65536)))
-        assert done(c.call(TOPIC_STATS, {"topic": "Wide"})).body.count(b"maxOffset") == 65536
+        assert done(c.call(remoting.TOPIC_STATS, {"topic": "Wide"})).body.count(b"maxOffset") == 65536
         done(c.send("After", b"message"))
     with namesrv.client() as n:
         wait_for("the route of a new topic", lambda: n.route("After"))
@@ -253,11 +257,11 @@ def stored_beyond(ctx):
         assert wait_for("the route", lambda: n.route("Wide"))["queueDatas"][0]["writeQueueNums"] == 65536
     with broker.client() as c:
         done(c.send("T99", b"message"))
-        done(c.call(CONSUME_STATS, {"consumerGroup": "G", "topic": "Wide"}))
-        done(c.call(DELETE_TOPIC, {"topic": "Wide"}))
-        done(c.call(DELETE_TOPIC, {"topic": "%RETRY%" + group}))
-        done(c.call(DELETE_GROUP, {"groupName": group}))
-        assert len(done(c.call(ALL_GROUPS)).body) < MIB
+        done(c.call(remoting.CONSUME_STATS, {"consumerGroup": "G", "topic": "Wide"}))
+        done(c.call(remoting.DELETE_TOPIC, {"topic": "Wide"}))
+        done(c.call(remoting.DELETE_TOPIC, {"topic": "%RETRY%" + group}))
+        done(c.call(remoting.DELETE_GROUP, {"groupName": group}))
+        assert len(done(c.call(remoting.ALL_GROUPS)).body) < MIB
     assert all(name != "Wide" and len(name) < 128 for name in broker.topics())
     assert os.path.getsize(broker.log_path) < 100_000, "a stored name floods the log"
 
@@ -274,10 +278,10 @@ def large_heartbeat(ctx):
         done(c.wait(102))
         assert 101 not in c.early, "the send waited for the heartbeat"
         done(c.wait(101))
-        done(c.call(MEMBERS, {"consumerGroup": "G2999"}))
+        done(c.call(remoting.MEMBERS, {"consumerGroup": "G2999"}))
     wait_for(
         "the members leave with their connection",
-        lambda: "no consumer" in (broker.call(MEMBERS, {"consumerGroup": "G2999"}).remark or ""),
+        lambda: "no consumer" in (broker.call(remoting.MEMBERS, {"consumerGroup": "G2999"}).remark or ""),
     )
 
 

@@ -8,7 +8,7 @@ from tests.harness import Broker, case, guarded, packed, pop_client, remoting, s
 from tests.harness.guarded import ADMIN, APP, WIDE, done, position, refused
 from tests.integration.wire.variations import SPELLINGS, Batch, Request, capital, rewritten
 
-END_TRANSACTION, CHECK_BACK, MEMBERS, COMMIT, BUSY = 37, 39, 38, 8, 2
+COMMIT, BUSY = 8, 2
 
 
 def entries(*ids, size_error=-4, **properties):
@@ -53,7 +53,7 @@ def newlife_heartbeat(ctx):
     with broker.client() as c:
         body = rewritten(json.loads(guarded.heartbeat({"G": "T"}, client="dotnet")), capital)
         done(c.call(remoting.HEARTBEAT, body=json.dumps(body).encode()))
-        assert json.loads(done(c.call(MEMBERS, {"consumerGroup": "G"})).body) == {"consumerIdList": ["dotnet"]}
+        assert json.loads(done(c.call(remoting.MEMBERS, {"consumerGroup": "G"})).body) == {"consumerIdList": ["dotnet"]}
         assert len(remoting.records(done(c.pull("T", 0, 0, group="G")).body)) == 13
 
 
@@ -62,7 +62,7 @@ def send_half(c):
 
 
 def commit(c, **fields):
-    return c.call(END_TRANSACTION, {"producerGroup": "P", "commitOrRollback": COMMIT, **fields})
+    return c.call(remoting.END_TRANSACTION, {"producerGroup": "P", "commitOrRollback": COMMIT, **fields})
 
 
 @case("newlife-check-back")
@@ -72,7 +72,7 @@ def newlife_check_back(ctx):
     with broker.client() as c:
         send_half(c)
         c.start(remoting.HEARTBEAT, body=guarded.heartbeat(produces=["P"]))
-        while (asked := c.read()).code != CHECK_BACK:
+        while (asked := c.read()).code != remoting.CHECK_BACK:
             pass
         assert (asked.ext["topic"], asked.ext["bname"]) == ("T", "broker-a")
         place = {name: asked.ext[name] for name in ("tranStateTableOffset", "commitLogOffset")}
@@ -111,7 +111,9 @@ def tables_of_5(ctx):
     broker = pop_client.lone_broker(ctx)
     pop_client.put_group(broker, ConsumeMessageOrderly="True", group_retry_policy={"Type": 0})
     with broker.client() as c:
-        old, new = (json.loads(c.call(201, version=v).body)["subscriptionGroupTable"]["G"] for v in (409, 475))
+        old, new = (
+            json.loads(c.call(remoting.ALL_GROUPS, version=v).body)["subscriptionGroupTable"]["G"] for v in (409, 475)
+        )
     assert old["consumeMessageOrderly"] is True and old["groupRetryPolicy"] == {"type": "EXPONENTIAL"}, old
     assert "groupSysFlag" not in old and new == dict(old, attributes={}, consumeTimeoutMinute=15, groupSysFlag=0), new
 
@@ -146,9 +148,9 @@ def rights_in_any_spelling(ctx):
         for code, body in bodies_that_name("Orders", "billing").items():
             assert guarded.refusal(ask(APP, code, body)) is None, code
         for topic, group, verdict in (("Orders", "billing", refused), ("New", "new", done)):
-            verdict(ask(maker, 18, {"topicConfigList": [{"topicName": topic}]}))
-            verdict(ask(maker, 200, {"groupName": group}))
-            verdict(ask(maker, 225, {"groupConfigList": [{"groupName": group}]}))
+            verdict(ask(maker, remoting.UPDATE_TOPICS, {"topicConfigList": [{"topicName": topic}]}))
+            verdict(ask(maker, remoting.UPDATE_GROUP, {"groupName": group}))
+            verdict(ask(maker, remoting.UPDATE_GROUPS, {"groupConfigList": [{"groupName": group}]}))
 
     # Of two spellings, the one that is judged is the one that is served.
     for keys in (("groupName", "GroupName"), ("GroupName", "groupName"), ("GROUPNAME", "group_name")):
@@ -157,7 +159,9 @@ def rights_in_any_spelling(ctx):
             body = json.dumps({"clientID": "twice", "consumerDataSet": [dict(zip(keys, groups))]}).encode()
             with broker.caller(WIDE) as c:
                 if guarded.refusal(c.call(remoting.HEARTBEAT, body=body)) is None:
-                    joined += [g for g in groups if b"twice" in broker.ask(ADMIN, MEMBERS, {"consumerGroup": g}).body]
+                    joined += [
+                        g for g in groups if b"twice" in broker.ask(ADMIN, remoting.MEMBERS, {"consumerGroup": g}).body
+                    ]
         assert joined == ["others"], (keys, joined)
 
 

@@ -12,7 +12,8 @@ from tests import harness
 from tests.harness import case, free_port, remoting, topic_fields, wait_for
 from tests.harness.pair import Pair, succeeds
 from tests.harness.pop_client import Consumer, put_group
-from tests.harness.web import UPDATE_GROUP, Web, commit, done, fail, give_up, join
+from tests.harness.remoting import HEARTBEAT, QUERY, QUERY_OFFSET, SEND_BATCH, UNREGISTER, UPDATE_GROUP, UPDATE_TOPIC
+from tests.harness.web import Web, commit, done, fail, give_up, join
 
 RECORD = Path(__file__).resolve().parents[2] / "data" / "reports.txt"  # RECORD_REPORTS=1 writes it
 FEATURE = "tenon.feature.reports"
@@ -99,17 +100,13 @@ class Site:
     def produce(self, c):
         self.master.create_topic("Orders", 2)
         self.master.create_topic("Jobs", 1)
-        done(
-            c.call(
-                remoting.UPDATE_TOPIC, dict(topic_fields("Batches", 1), order="true", attributes="+queue.type=BatchCQ")
-            )
-        )
+        done(c.call(UPDATE_TOPIC, dict(topic_fields("Batches", 1), order="true", attributes="+queue.type=BatchCQ")))
         self.sent = [
             done(c.send("Orders", b"order", 0, {"UNIQ_KEY": f"id{n}", "KEYS": "all", "TAGS": "AB"[n % 2], "n": n}))
             for n in range(4)
         ]
         entries = [struct.pack(">iiiii1sh11s", 34, 0, 0, 0, 1, b"x", 11, b"KEYS\x01inner%d" % n) for n in range(3)]
-        done(c.call(remoting.SEND_BATCH, c.send_header("Batches", 0, batch=True), b"".join(entries)))
+        done(c.call(SEND_BATCH, c.send_header("Batches", 0, batch=True), b"".join(entries)))
         for _ in range(3):
             done(c.send("Jobs", b"job", 0))
         self.master.wait_dispatched()
@@ -119,13 +116,13 @@ class Site:
         done(c.send("Orders", b"scheduled", 0, {"UNIQ_KEY": "later", "TIMER_DELAY_SEC": 7200}))
         self.master.wait_dispatched()
         groups = [{"groupName": name} for name in ("Senders", "CLIENT_INNER_PRODUCER")]
-        done(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": "sender", "producerDataSet": groups}).encode()))
+        done(c.call(HEARTBEAT, body=json.dumps({"clientID": "sender", "producerDataSet": groups}).encode()))
 
     def consume(self, c, first, second, sql, twin):
         join(first, "first", "Push", "Orders", "A")
         join(second, "second", "Push", "Orders", "B")
         join(c, "gone", "Gone", "Orders", "B")
-        done(c.call(35, {"clientID": "gone", "consumerGroup": "Gone"}))
+        done(c.call(UNREGISTER, {"clientID": "gone", "consumerGroup": "Gone"}))
         put_group(self.master, "Gone", consumeEnable=False)
         data = {
             "groupName": "Sql",
@@ -136,11 +133,7 @@ class Site:
             ],
         }
         for member in (sql, twin):
-            done(
-                member.call(
-                    remoting.HEARTBEAT, body=json.dumps({"clientID": "twin", "consumerDataSet": [data]}).encode()
-                )
-            )
+            done(member.call(HEARTBEAT, body=json.dumps({"clientID": "twin", "consumerDataSet": [data]}).encode()))
         done(second.pull("Orders", 0, 0, 3, group="Push"))
         done(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "Idle", "retryQueueNums": 0}).encode()))
         for group, topic, offset in (
@@ -208,7 +201,7 @@ def fields_of(response):
 
 
 def body_of(code, response):
-    if code == remoting.QUERY:
+    if code == QUERY:
         return " ".join(
             f"{r.topic}/{r.offset}@{r.physical},{r.size},{r.store_host}" for r in remoting.records(response.body)
         )
@@ -274,7 +267,8 @@ def left_out(ctx):
             wait_for(
                 "the offset",
                 lambda c=c: (
-                    c.call(14, {"consumerGroup": "Push", "topic": "Orders", "queueId": 0}).ext.get("offset") == "2"
+                    c.call(QUERY_OFFSET, {"consumerGroup": "Push", "topic": "Orders", "queueId": 0}).ext.get("offset")
+                    == "2"
                 ),
             )
             for code in REQUESTS.keys() - {203}:

@@ -6,7 +6,7 @@ import os
 import shutil
 from concurrent import futures
 
-from tests.harness import case, merged, remoting, sized, wait_for
+from tests.harness import case, merged, sized, wait_for
 from tests.harness.audit import (
     NO_RESPONSE,
     Ledger,
@@ -42,8 +42,7 @@ from tests.harness.pair import (
     succeeds,
     wait_state,
 )
-
-READ_LOG_RANGE = 9020
+from tests.harness.remoting import DELETE_TOPIC, PULL, READ_LOG_RANGE
 
 
 def wait_alone(master):
@@ -195,9 +194,9 @@ def cut_beside_a_stalled_consumer(ctx):
     pull |= {"maxMsgNums": 1, "sysFlag": 4, "subscription": "*"}
     pull |= {"commitOffset": 0, "suspendTimeoutMillis": 0, "subVersion": 0}
     with futures.ThreadPoolExecutor() as pool, slave.client() as c:
-        record = c.call(remoting.PULL, pull).body
+        record = c.call(PULL, pull).body
         assert len(record) > 100_000
-        unread = [c.start(remoting.PULL, pull) for _ in range(200)]  # more than the sockets' buffers take
+        unread = [c.start(PULL, pull) for _ in range(200)]  # more than the sockets' buffers take
         pair.master.kill()
         lose_tail(pair.master, last.physical)
         forget_from(pair.ledger, last.physical)
@@ -344,7 +343,7 @@ def topic_created_again(ctx):
         pair.settle()
         if away:
             pair.slave.stop()
-        assert pair.master.call(215, {"topic": TOPIC}).code == 0
+        assert pair.master.call(DELETE_TOPIC, {"topic": TOPIC}).code == 0
         pair.master.create_topic(TOPIC)
         pair.ledger = Ledger(TOPIC)
         pair.fill(count, 300)

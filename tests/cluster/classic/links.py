@@ -1,6 +1,6 @@
 """A slave behind a slow or failing resolver, and behind a narrow link."""
 
-from tests.harness import FULL, case, merged, wait_for
+from tests.harness import FULL, case, merged, remoting, wait_for
 from tests.harness.pair import Pair, inject_faults, problem
 from tests.harness.proxy import Proxy
 
@@ -72,9 +72,9 @@ def narrow_for_tables(ctx):
     names = [f"{'Topic' * 24}{n}" for n in range(100)]
     for name in names:
         pair.master.create_topic(name)
-    requests.narrow(len(pair.master.call(21).body) // 12)
+    requests.narrow(len(pair.master.call(remoting.ALL_TOPICS).body) // 12)
     pair.slave.start()
-    wait_for("the last topic", lambda: pair.slave.call(351, {"topic": names[-1]}).code == 0)
+    wait_for("the last topic", lambda: pair.slave.call(remoting.GET_TOPIC, {"topic": names[-1]}).code == 0)
     pair.slave.wait_logged("cannot exchange metadata")
 
 

@@ -24,7 +24,6 @@ from tests.harness.pair import (
 )
 from tests.harness.popping import Popper
 
-SEND_BACK, END_TRANSACTION, CHECK_TRANSACTION, REGISTER_BROKER = 36, 37, 39, 103
 PRODUCERS = "Writers"
 
 
@@ -66,12 +65,15 @@ def slave_serves(ctx):
     master.create_topic("Later", 2)
     assert create_group(master).code == 0
     wait_for("the topic", lambda: slave.topics().get("Later", {}).get("readQueueNums") == 2)
-    wait_for("the group", lambda: GROUP in json.loads(slave.call(201).body)["subscriptionGroupTable"])
+    wait_for("the group", lambda: GROUP in json.loads(slave.call(remoting.ALL_GROUPS).body)["subscriptionGroupTable"])
     pair.verify()
     assert pair.namesrv.brokers() == {0: master.address, 1: slave.address}
     with remoting.Client(f"127.0.0.1:{master.port - 2}") as fast:
-        assert TOPIC in json.loads(fast.call(21).body)["topicConfigTable"]
-    assert "dataVersion" in remoting.java_json(master.call(43).body.decode()) and master.call(45).code == 0
+        assert TOPIC in json.loads(fast.call(remoting.ALL_TOPICS).body)["topicConfigTable"]
+    assert (
+        "dataVersion" in remoting.java_json(master.call(remoting.ALL_OFFSETS).body.decode())
+        and master.call(remoting.DELAY_OFFSETS).code == 0
+    )
     with slave.client() as c, master.client() as m:
         assert [c.pull(TOPIC, 0, at, 1, group=GROUP).ext["suggestWhichBrokerId"] for at in (0, 99)] == ["1", "0"]
         beyond = c.pull(TOPIC, 0, 500, group=GROUP)
@@ -98,14 +100,14 @@ def slave_serves(ctx):
         )
         pair.fill(1)
         assert [r.offset for r in remoting.records(c.wait(parked).body)] == [100]
-        assert [c.send(TOPIC, b"x", 0).code, c.call(END_TRANSACTION, half).code] == [0, 0], "forwarded"
+        assert [c.send(TOPIC, b"x", 0).code, c.call(remoting.END_TRANSACTION, half).code] == [0, 0], "forwarded"
     slave.stop()
     slave.config["pull"]["slave_read"] = False
     master.kill()
     with slave.start().client() as c:
         a = c.pull(TOPIC, 0, 0, 1, group=GROUP)
         assert (a.code, a.ext["suggestWhichBrokerId"], len(remoting.records(a.body))) == (0, "0", 1)
-        assert [c.send(TOPIC, b"x", 0).code, c.call(END_TRANSACTION, half).code] == [
+        assert [c.send(TOPIC, b"x", 0).code, c.call(remoting.END_TRANSACTION, half).code] == [
             SERVICE_NOT_AVAILABLE,
             SLAVE_NOT_AVAILABLE,
         ]
@@ -118,7 +120,7 @@ def registration(ctx):
 
     def register(client, broker_id):
         a = client.call(
-            REGISTER_BROKER,
+            remoting.REGISTER_BROKER,
             {
                 "clusterName": "C",
                 "brokerName": "b",
@@ -219,9 +221,14 @@ def pending_work(ctx):
         with pair.master.client() as c:
             plain = c.send(TOPIC, name["plain"].encode(), 0, {"UNIQ_KEY": name["plain"]})
             assert c.send(TOPIC, name["done"].encode(), 0, {"DELAY": 1, "UNIQ_KEY": name["done"]}).code == 0
-            assert c.call(END_TRANSACTION, send_half(c, name["committed"])).code == 0
+            assert c.call(remoting.END_TRANSACTION, send_half(c, name["committed"])).code == 0
             wait_for("the first delay", lambda done=name["done"]: done in bodies(pair.master))
-            wait_for("the slave knows of it", lambda: pair.slave.call(45).body == pair.master.call(45).body != b"")
+            wait_for(
+                "the slave knows of it",
+                lambda: (
+                    pair.slave.call(remoting.DELAY_OFFSETS).body == pair.master.call(remoting.DELAY_OFFSETS).body != b""
+                ),
+            )
             ended, checked = send_half(c, name["ended"]), send_half(c, name["checked"])
             assert c.send(TOPIC, name["delayed"].encode(), 1, {"DELAY": 2, "UNIQ_KEY": name["delayed"]}).code == 0
             assert (
@@ -230,7 +237,7 @@ def pending_work(ctx):
             )
             assert (
                 c.call(
-                    SEND_BACK,
+                    remoting.SEND_BACK,
                     {
                         "offset": int(plain.ext["msgId"][-16:], 16),
                         "group": GROUP,
@@ -246,10 +253,10 @@ def pending_work(ctx):
         change(pair)
         expected, retried = sorted(expected + list(name.values())), retried + [name["plain"]]
         with pair.master.client() as c:
-            assert c.call(END_TRANSACTION, ended).code == 0
+            assert c.call(remoting.END_TRANSACTION, ended).code == 0
             heartbeat = {"clientID": "writer@1", "producerDataSet": [{"groupName": PRODUCERS}], "consumerDataSet": []}
             c.start(remoting.HEARTBEAT, None, json.dumps(heartbeat).encode())
-            while (request := c.read()).code != CHECK_TRANSACTION:
+            while (request := c.read()).code != remoting.CHECK_BACK:
                 pass
             assert remoting.records(request.body)[0].body.decode() == name["checked"], request.ext
             answer = dict(
@@ -257,7 +264,7 @@ def pending_work(ctx):
                 fromTransactionCheck="true",
                 **{k: request.ext[k] for k in ("commitLogOffset", "tranStateTableOffset")},
             )
-            assert c.call(END_TRANSACTION, answer).code == 0
+            assert c.call(remoting.END_TRANSACTION, answer).code == 0
         wait_for(f"{expected}", lambda expected=expected: set(bodies(pair.master)) == set(expected))
         wait_for("the retry", lambda retried=retried: set(bodies(pair.master, "%RETRY%" + GROUP, 1)) == set(retried))
         assert bodies(pair.master) == expected and bodies(pair.master, "%RETRY%" + GROUP, 1) == retried
@@ -372,5 +379,5 @@ def large_tables(ctx):
         f.write(text)
     pair.master.start()
     pair.slave.start()
-    wait_for("the last topic", lambda: pair.slave.call(351, {"topic": names[-1]}).code == 0)
-    assert json.loads(pair.slave.call(351, {"topic": names[-1]}).body).items() >= settings.items()
+    wait_for("the last topic", lambda: pair.slave.call(remoting.GET_TOPIC, {"topic": names[-1]}).code == 0)
+    assert json.loads(pair.slave.call(remoting.GET_TOPIC, {"topic": names[-1]}).body).items() >= settings.items()

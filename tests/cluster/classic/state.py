@@ -2,11 +2,9 @@
 
 import os
 
-from tests.harness import case, wait_for
+from tests.harness import case, remoting, wait_for
 from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import MODES, TOPIC, Pair, commit, committed, node, remembers, succeeds
-
-REPLICA_STATE = 9004
 
 
 def damaged_master(ctx, mode):
@@ -46,7 +44,7 @@ def stop_after_the_first_poll(ctx):
     for i in range(1, 5):  # its periodic save may come between the two by chance
         slave = node(ctx, None, i, "async")
         a = master.start().call(
-            REPLICA_STATE, {"brokerName": "broker-a", "brokerAddr": slave.address, "brokerId": i, "epoch": 0}
+            remoting.REPLICA_STATE, {"brokerName": "broker-a", "brokerAddr": slave.address, "brokerId": i, "epoch": 0}
         )
         master.stop()
         assert a.code == 0 and remembers(master, slave), (i, a.code, a.remark)

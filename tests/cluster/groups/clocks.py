@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.harness import Broker, NameServer, case, cluster, main, merged, wait_for
 from tests.harness import lite_client as lite
-from tests.harness.archive_site import CLEAN_LOG, Bucket, min_offset, restart, set_topic
+from tests.harness.archive_site import Bucket, min_offset, restart, set_topic
 from tests.harness.audit import Ledger, audit, segment_path, segments
 from tests.harness.pair import (
     GROUP,
@@ -23,8 +23,8 @@ from tests.harness.pair import (
 )
 from tests.harness.pop_client import Consumer, numbers, ok, put_group, send
 from tests.harness.raft_group import STEADY, Group
+from tests.harness.remoting import CHECK_BACK, DELETE_EXPIRED, HEARTBEAT, LOCK, MEMBERS, UPDATE_OFFSET
 
-LOCK, UPDATE_OFFSET, HEARTBEAT, MEMBERS, CHECK_BACK = 41, 15, 34, 38, 39
 CLEANING = {"retention": {"round_ms": 100, "file_reserved_hours": 72, "disk_clean_pct": 10}}
 
 
@@ -71,7 +71,7 @@ def lone_jump(ctx):
     (ledger := Ledger(TOPIC)).fill(broker, 40, 20000)
     switch("100-hours-ahead")
     for end in (broker.stop, broker.kill, None):
-        ok(broker.call(CLEAN_LOG))
+        ok(broker.call(DELETE_EXPIRED))
         let_rounds_pass()
         assert log_min(broker) == 0, "fresh messages are deleted"
         if end:

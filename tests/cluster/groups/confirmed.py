@@ -12,16 +12,6 @@ from tests.harness import Broker, case, remoting, sanitizers, wait_for
 from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 
-SEND_BACK, END_TRANSACTION, LOCK, UNLOCK, DELETE_TOPIC, RESET, CLONE, REPLICA_STATE = (
-    36,
-    37,
-    41,
-    42,
-    215,
-    222,
-    314,
-    9004,
-)
 OFFSET_MOVED = 21
 QUEUE = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0}
 NO_FLUSH = {"query": {"flush_consumer_offset_ms": 600000}}
@@ -77,7 +67,8 @@ def unwritable(broker, name):
 
 def reset(broker, offset):
     return broker.call(
-        RESET, {"topic": TOPIC, "group": GROUP, "timestamp": 0, "isForce": "true", "queueId": 0, "offset": offset}
+        remoting.RESET_OFFSET,
+        {"topic": TOPIC, "group": GROUP, "timestamp": 0, "isForce": "true", "queueId": 0, "offset": offset},
     )
 
 
@@ -127,8 +118,8 @@ def lost_half(ctx):
             "tranStateTableOffset": 0,
             "commitLogOffset": replace_message(broker, TRAN_MSG="true", PGROUP="P"),
         }
-        response = broker.call(END_TRANSACTION, dict(end, msgId="lost", commitOrRollback=stale))
-        done(broker.call(END_TRANSACTION, dict(end, msgId="heir", commitOrRollback=own)))
+        response = broker.call(remoting.END_TRANSACTION, dict(end, msgId="lost", commitOrRollback=stale))
+        done(broker.call(remoting.END_TRANSACTION, dict(end, msgId="heir", commitOrRollback=own)))
         assert bodies(broker) == expected and "another msgId" in response.remark
 
 
@@ -137,9 +128,9 @@ def lost_and_sent_back(ctx):
     """The consumer is told, and so keeps its copy. The id may be either of the message's two."""
     broker = lone(ctx)
     back = {"group": GROUP, "delayLevel": -1, "offset": replace_message(broker)}
-    assert "another id" in (broker.call(SEND_BACK, dict(back, originMsgId="lost")).remark or "")
+    assert "another id" in (broker.call(remoting.SEND_BACK, dict(back, originMsgId="lost")).remark or "")
     for name in ("heir", f"7F00000100002A9F{back['offset']:016X}"):
-        done(broker.call(SEND_BACK, dict(back, originMsgId=name)))
+        done(broker.call(remoting.SEND_BACK, dict(back, originMsgId=name)))
     assert bodies(broker, "%DLQ%" + GROUP) == ["heir", "heir"]
 
 
@@ -157,7 +148,11 @@ def reset_and_kill(ctx):
         for offset in (1, 7):
             commit(broker, 0, offset)
             assert committed(crash(broker), 0) == offset
-        done(broker.call(CLONE, {"srcGroup": "Model", "destGroup": GROUP, "topic": TOPIC, "offline": "true"}))
+        done(
+            broker.call(
+                remoting.CLONE_OFFSETS, {"srcGroup": "Model", "destGroup": GROUP, "topic": TOPIC, "offline": "true"}
+            )
+        )
         assert committed(crash(broker), 0) == 9
 
 
@@ -184,7 +179,7 @@ def unwritten_tables(ctx):
     broker.create_topic("%RETRY%" + GROUP, 1)
     dead_letters = (
         (remoting.SEND, dict(remoting.Client.send_header("%RETRY%" + GROUP, 0), j=99), b"sent"),
-        (SEND_BACK, {"group": GROUP, "delayLevel": -1, "offset": first}),
+        (remoting.SEND_BACK, {"group": GROUP, "delayLevel": -1, "offset": first}),
     )
     with unwritable(broker, "topics.json"):
         assert all(broker.call(*request).code != 0 for request in dead_letters * 2)
@@ -270,8 +265,8 @@ def remembered_slave(ctx):
     address = f"127.0.0.1:{harness.free_port()}"
     poll = {"brokerName": "broker-a", "brokerAddr": address, "brokerId": 1, "epoch": 0}
     with unwritable(master, "role.json"):
-        assert all("role.json" in (master.call(REPLICA_STATE, poll).remark or "") for _ in range(2))
-    done(master.call(REPLICA_STATE, poll))
+        assert all("role.json" in (master.call(remoting.REPLICA_STATE, poll).remark or "") for _ in range(2))
+    done(master.call(remoting.REPLICA_STATE, poll))
     master.kill()
     assert address in config_file(master, "role.json").read_text()
 
@@ -311,10 +306,10 @@ def former_master(ctx):
     """A deletion is forwarded, or rejected without a master. A slave that has never had one knows no offset."""
     pair = Pair(ctx, "async").join()
     succeeds(pair.master.tool("demote"))
-    assert pair.master.call(DELETE_TOPIC, {"topic": TOPIC}).code != 0
+    assert pair.master.call(remoting.DELETE_TOPIC, {"topic": TOPIC}).code != 0
     succeeds(pair.slave.tool("promote"))
     pair.swap()
-    wait_for("the deletion", lambda: pair.slave.call(DELETE_TOPIC, {"topic": TOPIC}).code == 0)
+    wait_for("the deletion", lambda: pair.slave.call(remoting.DELETE_TOPIC, {"topic": TOPIC}).code == 0)
     assert TOPIC not in pair.master.topics()
     for broker in (pair.slave, pair.master):
         broker.kill()
@@ -337,7 +332,8 @@ def stale_commit_of_a_follower(ctx):
     for queue, offset in enumerate((900, 900, 18)):
         commit(group[3], queue, offset)
     assert (
-        group[3].call(DELETE_TOPIC, {"topic": TOPIC}).code != 0 and group[3].call(UNLOCK, body=locks("owner")).code != 0
+        group[3].call(remoting.DELETE_TOPIC, {"topic": TOPIC}).code != 0
+        and group[3].call(remoting.UNLOCK, body=locks("owner")).code != 0
     )
     group[3].stop()
     leader = restart_to_elect(group, 1, 2)
@@ -362,7 +358,7 @@ def former_leader(ctx):
         "it knows no queue either", lambda: group[3].call(remoting.MAX_OFFSET, QUEUE).code == SERVICE_NOT_AVAILABLE
     )
     succeeds(raft(group[1], "transfer", "--to", 2))
-    wait_for("the deletion", lambda: group[1].call(DELETE_TOPIC, {"topic": TOPIC}).code == 0)
+    wait_for("the deletion", lambda: group[1].call(remoting.DELETE_TOPIC, {"topic": TOPIC}).code == 0)
     assert TOPIC not in group[2].topics()
 
 
@@ -391,13 +387,13 @@ def large_tables(ctx):
     group = Group(ctx, count=harness.sized(1, full=3), config=NO_FLUSH, **STEADY)
     write_offsets(group[1], {f"{'t' * 65536}@group{n}": {0: n} for n in range(1050)})
     group.form().fill(8)
-    group.call(LOCK, body=locks("owner"))
+    group.call(remoting.LOCK, body=locks("owner"))
     group.call(remoting.UPDATE_OFFSET, dict(QUEUE, commitOffset=2))
     time.sleep(3)  # both lie before the position at which recovery begins
     for node in group.nodes.values():
         node.kill()
     leader = group.start()[group.leader()]
-    rival = wait_for("a response", lambda: leader.call(LOCK, body=locks("rival")).body)
+    rival = wait_for("a response", lambda: leader.call(remoting.LOCK, body=locks("rival")).body)
     assert (json.loads(rival)["lockOKMQSet"], committed(leader, 0)) == ([], 2)
 
 

@@ -13,8 +13,6 @@ from tests.harness.pair import GROUP, TOPIC, Pair, forget_strategy, kill_in_doub
 from tests.harness.raft_group import Group, raft
 from tests.harness.servers import tool
 
-CREATE_GROUP, CONSUME_STATS = 200, 208
-
 
 def begun(ctx):
     """A lone broker, and a consumer that has read its seven messages and whose group is on the disk."""
@@ -204,7 +202,7 @@ def younger_than_a_restore(ctx):
     done(consumer.commit(broker))
     assert pulls(broker, "Unknown", 60) == OFFSET_MOVED
     for name, code in (("Created", 0), ("Unknown", OFFSET_MOVED)):
-        done(broker.call(CREATE_GROUP, body=json.dumps({"groupName": name}).encode()))
+        done(broker.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": name}).encode()))
         assert pulls(broker, name, 60) == code
     with broker.client() as c:
 
@@ -212,7 +210,7 @@ def younger_than_a_restore(ctx):
             return c.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup="Clone", commitOffset=offset)).code == 0
 
         assert not commits(87)
-        done(c.call(CONSUME_STATS, {"consumerGroup": GROUP}))
+        done(c.call(remoting.CONSUME_STATS, {"consumerGroup": GROUP}))
         assert not commits(60) and commits(87)
 
 

@@ -27,12 +27,11 @@ from tests.harness.topic_lives import (
     use_and_delete,
 )
 
-DELETE_GROUP, CLEAN_UNUSED, DELETE_TOPICS, DELETE_GROUPS = 207, 316, 5002, 5003
 LITE = lite.with_lite()
 
 
 def groups_of(broker):
-    return remoting.java_json(broker.call(201).body.decode())["subscriptionGroupTable"]
+    return remoting.java_json(broker.call(remoting.ALL_GROUPS).body.decode())["subscriptionGroupTable"]
 
 
 def keep_only_the_log(broker):
@@ -157,7 +156,7 @@ def misses_deletions(ctx):
     master, slave = pair.master, pair.slave
     master.create_topic("Idle")
     create_group(master)
-    assert master.call(200, body=json.dumps({"groupName": "Gone"}).encode()).code == 0
+    assert master.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": "Gone"}).encode()).code == 0
     put(master, 0, 5)
     commit(master, 0, 5)
     delete(master, "Idle")
@@ -170,7 +169,7 @@ def misses_deletions(ctx):
     slave.start()
     delete(master)
     delete(master, "Idle")
-    assert master.call(DELETE_GROUP, {"groupName": "Gone"}).code == 0
+    assert master.call(remoting.DELETE_GROUP, {"groupName": "Gone"}).code == 0
     master.create_topic(TOPIC)
     put(master, 10, 8)
     wait_for("the slave has the log", lambda: slave.end() == master.end())
@@ -310,24 +309,29 @@ def by_list(ctx):
     for name in "ABC":
         master.create_topic(name)
         put(master, 0, 2, name)
-        assert ask(master, 200, groupName=name) == 0
+        assert ask(master, remoting.UPDATE_GROUP, groupName=name) == 0
     create_group(master)
     pair.fill(4)
     commit(master, 0, 1)
     wait_for("the replica has them", lambda: "C" in replica.topics() and GROUP in groups_of(replica))
     for wrong in ([], None, "A", ["A", " "], ["A", None]):
-        assert ask(master, DELETE_TOPICS, topicList=wrong) == ask(master, DELETE_GROUPS, groupNameList=wrong) == 29, (
-            wrong
-        )
-    assert ask(master, DELETE_TOPICS, topicList=["A", "SCHEDULE_TOPIC_XXXX"]) == 29
+        assert (
+            ask(master, remoting.DELETE_TOPICS, topicList=wrong)
+            == ask(master, remoting.DELETE_GROUPS, groupNameList=wrong)
+            == 29
+        ), wrong
+    assert ask(master, remoting.DELETE_TOPICS, topicList=["A", "SCHEDULE_TOPIC_XXXX"]) == 29
     assert "A" in master.topics() and "A" in groups_of(master)
-    assert ask(replica, DELETE_GROUPS, groupNameList=["None"]) == replica.call(DELETE_GROUP, {"groupName": "None"}).code
-    assert ask(replica, DELETE_TOPICS, topicList=["A"]) == 0
+    assert (
+        ask(replica, remoting.DELETE_GROUPS, groupNameList=["None"])
+        == replica.call(remoting.DELETE_GROUP, {"groupName": "None"}).code
+    )
+    assert ask(replica, remoting.DELETE_TOPICS, topicList=["A"]) == 0
     assert "A" not in master.topics()
-    assert ask(master, DELETE_TOPICS, topicList=["A", "B", "B", "None"]) == 0
-    assert ask(master, DELETE_GROUPS, groupNameList=["A", "B", GROUP]) == 0
+    assert ask(master, remoting.DELETE_TOPICS, topicList=["A", "B", "B", "None"]) == 0
+    assert ask(master, remoting.DELETE_GROUPS, groupNameList=["A", "B", GROUP]) == 0
     assert committed(master, 0) == 1
-    assert ask(master, DELETE_GROUPS, groupNameList=[GROUP], cleanOffset=True) == 0
+    assert ask(master, remoting.DELETE_GROUPS, groupNameList=[GROUP], cleanOffset=True) == 0
 
     def has_only_c(node):
         return set("ABC") & set(node.topics()) == {*"ABC", GROUP} & set(groups_of(node)) == {"C"}
@@ -354,7 +358,7 @@ def clean_unused(ctx):
 
     group = Group(ctx)
     found_group_on(group, leave_queues)
-    group.call(CLEAN_UNUSED)
+    group.call(remoting.CLEAN_UNUSED)
     group.create_topic(TOPIC)
     new = put(group[group.leader()], 10, 1)
     group.settle()

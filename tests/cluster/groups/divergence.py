@@ -33,7 +33,7 @@ from tests.harness.pair import (
 from tests.harness.raft_group import PLUGIN, STEADY, Group, raft
 from tests.harness.web import Web
 
-DIVERGED, QUERY_MESSAGE, VIEW_MESSAGE = "replica_diverged", 12, 33
+DIVERGED = "replica_diverged"
 BODY = 100  # from the start of a record
 
 
@@ -83,8 +83,8 @@ def assert_withheld(replica, at):
     query = {"topic": TOPIC, "key": "old", "maxNum": 32, "beginTimestamp": 0, "endTimestamp": 1 << 62}
     with replica.client() as c:
         codes = [
-            c.call(VIEW_MESSAGE, {"offset": at}).code,
-            c.call(QUERY_MESSAGE, query).code,
+            c.call(remoting.VIEW, {"offset": at}).code,
+            c.call(remoting.QUERY, query).code,
             c.call(remoting.MAX_OFFSET, {"topic": TOPIC, "queueId": 0}).code,
         ]
         pulled = c.pull(TOPIC, 0, 2)
@@ -168,7 +168,7 @@ def before_the_comparison(ctx):
     at = fork(pair, 4, 4)
     pair.master.freeze()
     for _ in range(2):
-        assert pair.slave.start().call(VIEW_MESSAGE, {"offset": at}).code == SERVICE_NOT_AVAILABLE
+        assert pair.slave.start().call(remoting.VIEW, {"offset": at}).code == SERVICE_NOT_AVAILABLE
         assert "not been compared" in pair.slave.status()["details"]["not_served"]
         pair.slave.kill()
     pair.master.thaw()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.harness import Broker, case, main, merged, remoting, wait_for
 from tests.harness import lite_client as lite
-from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, min_offset, read, roll, set_topic
+from tests.harness.archive_site import LONG, Bucket, min_offset, read, roll, set_topic
 from tests.harness.audit import segment_path
 from tests.harness.findings import wait_ended, wait_found
 from tests.harness.mirrored import Site, mirror_of
@@ -24,7 +24,6 @@ from tests.harness.pair import (
 from tests.harness.pop_client import Consumer, numbers, ok, put_group, send, texts
 from tests.harness.raft_group import STEADY, Group, raft
 
-SEARCH_OFFSET, HEARTBEAT, CHECK_BACK = 29, 34, 39
 CONFIG = lite.with_lite(
     {
         "send": {"message_delay_level": "1s 30m"},
@@ -87,11 +86,11 @@ def wait_checked(broker, *wanted):
     """Until a producer has had a check-back for each of these."""
     with broker.client(20) as c:
         beat = {"clientID": "seller", "producerDataSet": [{"groupName": "Sellers"}], "consumerDataSet": []}
-        c.start(HEARTBEAT, body=json.dumps(beat).encode())
+        c.start(remoting.HEARTBEAT, body=json.dumps(beat).encode())
         left = set(wanted)
 
         def asked():
-            if (request := c.read()).code == CHECK_BACK:
+            if (request := c.read()).code == remoting.CHECK_BACK:
                 left.difference_update(texts(remoting.records(request.body)))
             return not left
 
@@ -127,13 +126,13 @@ def head_pull(ctx):
     promote_in_doubt(pair)
     send(short, [10])
     roll(short)
-    ok(short.call(CLEAN_LOG))
+    ok(short.call(remoting.DELETE_EXPIRED))
     let_rounds_pass()
     queue = {"topic": "T", "queueId": 0}
     seen = {
         "pull": pull(short, 3).code,
         "new group": short.call(remoting.QUERY_OFFSET, dict(queue, consumerGroup="New")).ext.get("offset"),
-        "finds a time": short.call(SEARCH_OFFSET, dict(queue, timestamp=1)).code == 0,
+        "finds a time": short.call(remoting.SEARCH_OFFSET, dict(queue, timestamp=1)).code == 0,
         "log": log_min(short),
     }
     assert seen == {"pull": 1, "new group": "0", "finds a time": False, "log": SEGMENT}, seen
@@ -163,7 +162,7 @@ def head_while_leading(ctx, replica_runs):
         pair.slave.stop()
         wait_for("the master misses it", lambda: not pair.master.status()["fitness"]["members_heard"])
     let_rounds_pass()
-    ok(pair.master.call(CLEAN_LOG))
+    ok(pair.master.call(remoting.DELETE_EXPIRED))
     with pair.master.client() as c:
         assert wait_for("the segment goes", lambda: c.pull("T", 0, 3).code, every=0) == 1
 

@@ -15,8 +15,6 @@ from tests.harness.web import Web
 
 ONEWAY = 2
 NOTHING_NEW, OFFSET_MOVED = 19, 21
-UNREGISTER, SEND_BACK, END_TRANSACTION, MEMBERS, CHECK_BACK, LOCK, UNLOCK = 35, 36, 37, 38, 39, 41, 42
-CONNECTIONS, RUNNING_INFO, RECALL, FORWARD = 203, 307, 370, 9008
 PATIENT = {
     "forwarding": {"hold_ms": 60_000}
 }  # for cases in which no request may be given up, whatever the machine's load
@@ -36,7 +34,7 @@ def stored(broker, queue, count, topic=TOPIC):
 
 
 def transfer(group, to):
-    done(group[group.leader()].call(harness.COMMAND, {"verb": "transfer", "to": to}))
+    done(group[group.leader()].call(remoting.COMMAND, {"verb": "transfer", "to": to}))
     wait_for(f"node {to} leads", lambda: group.find_leader() == to)
 
 
@@ -72,7 +70,7 @@ def request_from_broker(client, code):
 
 
 def members(broker):
-    a = broker.call(MEMBERS, {"consumerGroup": GROUP})
+    a = broker.call(remoting.MEMBERS, {"consumerGroup": GROUP})
     return json.loads(a.body)["consumerIdList"] if a.code == 0 else []
 
 
@@ -97,12 +95,16 @@ def every_write(ctx):
             assert [r.body for r in records] == [b"sync", b"one-way", b"x", b"x"] and records[0].props["KEYS"] == 'ü"\\'
             assert {r.born_host for r in records} == {address_of(c)} and records[0].physical == position(first)
     with follower.client() as c:
-        c.start(END_TRANSACTION, half(c, "committed"), flag=ONEWAY)
+        c.start(remoting.END_TRANSACTION, half(c, "committed"), flag=ONEWAY)
         assert stored(leader, 1, 1)[0].body == b"committed"
-        done(c.call(SEND_BACK, {"offset": position(first), "group": GROUP, "delayLevel": -1}))
+        done(c.call(remoting.SEND_BACK, {"offset": position(first), "group": GROUP, "delayLevel": -1}))
         assert stored(leader, 0, 1, "%DLQ%" + GROUP)[0].body == b"sync"
         later = done(c.send(TOPIC, b"recalled", 2, {"UNIQ_KEY": "later", "TIMER_DELAY_SEC": "3600"}))
-        done(c.call(RECALL, {"topic": TOPIC, "recallHandle": later.ext["recallHandle"], "producerGroup": "writers"}))
+        done(
+            c.call(
+                remoting.RECALL, {"topic": TOPIC, "recallHandle": later.ext["recallHandle"], "producerGroup": "writers"}
+            )
+        )
         queue = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0}
         c.start(remoting.UPDATE_OFFSET, dict(queue, commitOffset=3), flag=ONEWAY)
         assert done(c.call(remoting.QUERY_OFFSET, queue)).ext["offset"] == "3" and committed(leader, 0) == 3
@@ -110,9 +112,11 @@ def every_write(ctx):
         def granted(answer):
             return bool(json.loads(done(answer).body)["lockOKMQSet"])
 
-        assert granted(c.call(LOCK, body=locks("first"))) and not granted(leader.call(LOCK, body=locks("second")))
-        done(c.call(UNLOCK, body=locks("first")))
-        assert granted(leader.call(LOCK, body=locks("second")))
+        assert granted(c.call(remoting.LOCK, body=locks("first"))) and not granted(
+            leader.call(remoting.LOCK, body=locks("second"))
+        )
+        done(c.call(remoting.UNLOCK, body=locks("first")))
+        assert granted(leader.call(remoting.LOCK, body=locks("second")))
         assert c.send(TOPIC, b"x", 99).remark == leader.client().send(TOPIC, b"x", 99).remark.rsplit(" ", 1)[
             0
         ] + " " + address_of(c)
@@ -137,7 +141,7 @@ def order_over_transfers(ctx):
             command, waiting = None, []
             for step in range(200):
                 if step == 20:
-                    command = admin.start(harness.COMMAND, {"verb": "transfer", "to": to})
+                    command = admin.start(remoting.COMMAND, {"verb": "transfer", "to": to})
                 for i, c in clients.items():
                     opaque = c.start(remoting.SEND, c.send_header(TOPIC, i), b"%d" % count, ONEWAY * (step % 2 == 0))
                     waiting += [(c, opaque)] * (step % 2)
@@ -215,7 +219,7 @@ def envelopes(ctx):
     group = Group(ctx, **STEADY).form()
     send = remoting.frame(remoting.SEND, remoting.Client.send_header(TOPIC, 0), b"x")
     good = {"brokerName": "broker-a", "channel": 1, "client": "10.1.2.3:4"}
-    assert group[2].call(FORWARD, good, send).code == SERVICE_NOT_AVAILABLE
+    assert group[2].call(remoting.FORWARD, good, send).code == SERVICE_NOT_AVAILABLE
     for fields, body, words in (
         (dict(good, brokerName="b"), send, "belongs to group"),
         (dict(good, client="host"), send, "not IP:PORT"),
@@ -223,12 +227,12 @@ def envelopes(ctx):
         (good, send + send[:-1], "cut short"),
         (good, send * 257, "more than 256"),
     ):
-        a = group[1].call(FORWARD, fields, body)
+        a = group[1].call(remoting.FORWARD, fields, body)
         assert a.code == 1 and words in a.remark, a
     with group[1].client() as c:
-        done(c.call(FORWARD, good, remoting.frame(FORWARD, good, send)))
+        done(c.call(remoting.FORWARD, good, remoting.frame(remoting.FORWARD, good, send)))
         assert b"not forwarded again" in c.read().body
-        done(c.call(FORWARD, good, send))
+        done(c.call(remoting.FORWARD, good, send))
         assert [r.born_host for r in stored(group[1], 0, 1)] == ["10.1.2.3:4"]
 
 
@@ -264,13 +268,16 @@ def access_control(ctx):
         refused(other.send(TOPIC, b"x", 0), "topic:Orders")
         # These name a message by its position, so only the leader can tell whose it is.
         commit = half(app, "of-app")
-        refused(other.call(END_TRANSACTION, commit), "topic:Orders")
-        refused(other.call(SEND_BACK, {"offset": position(sent), "group": "others", "delayLevel": -1}), "topic:Orders")
-        done(app.call(END_TRANSACTION, commit))
+        refused(other.call(remoting.END_TRANSACTION, commit), "topic:Orders")
+        refused(
+            other.call(remoting.SEND_BACK, {"offset": position(sent), "group": "others", "delayLevel": -1}),
+            "topic:Orders",
+        )
+        done(app.call(remoting.END_TRANSACTION, commit))
     with group[2].caller(("by-address", "wrong"), source="127.0.0.3") as c:
         done(c.send(TOPIC, b"x", 0))
     envelope = {"brokerName": "broker-a", "channel": 1, "client": "127.0.0.1:4"}
-    refused(group[1].ask(APP, FORWARD, envelope, source="127.0.0.2"), "Need admin permission")
+    refused(group[1].ask(APP, remoting.FORWARD, envelope, source="127.0.0.2"), "Need admin permission")
 
 
 @case("forward/members")
@@ -285,7 +292,9 @@ def group_members(ctx):
             "both are members through every node",
             lambda: all(members(node) == ["everywhere", "far"] for node in group.nodes.values()),
         )
-        listed = json.loads(done(group[to].call(CONNECTIONS, {"consumerGroup": GROUP})).body)["connectionSet"]
+        listed = json.loads(done(group[to].call(remoting.CONSUMER_CONNECTIONS, {"consumerGroup": GROUP})).body)[
+            "connectionSet"
+        ]
         assert sorted((c["clientId"], c["clientAddr"]) for c in listed) == [
             ("everywhere", address_of(everywhere[to - 1])),
             ("far", address_of(far)),
@@ -294,12 +303,14 @@ def group_members(ctx):
         c.close()
     wait_for("a client that has gone is no member", lambda: members(group[3]) == ["far"])
     with group[1].client() as admin:
-        asked = admin.start(RUNNING_INFO, {"consumerGroup": GROUP, "clientId": "far", "jstackEnable": "false"})
-        far.socket.sendall(remoting.frame(0, {}, b"its state", request_from_broker(far, RUNNING_INFO).opaque, flag=1))
+        asked = admin.start(remoting.RUNNING_INFO, {"consumerGroup": GROUP, "clientId": "far", "jstackEnable": "false"})
+        far.socket.sendall(
+            remoting.frame(0, {}, b"its state", request_from_broker(far, remoting.RUNNING_INFO).opaque, flag=1)
+        )
         assert done(admin.wait(asked)).body == b"its state"
         half(admin, "undecided")
-    assert request_from_broker(far, CHECK_BACK).ext["transactionId"] == "undecided"
-    done(far.call(UNREGISTER, {"clientID": "far", "consumerGroup": GROUP}))
+    assert request_from_broker(far, remoting.CHECK_BACK).ext["transactionId"] == "undecided"
+    done(far.call(remoting.UNREGISTER, {"clientID": "far", "consumerGroup": GROUP}))
     wait_for("it has left", lambda: members(group[1]) == [])
 
 
@@ -455,8 +466,10 @@ def consumers_go_on(ctx):
         assert pull(c, "tags", "TAG", 0) == 24, "nothing shows that it has subscribed"
         done(c.call(remoting.UPDATE_OFFSET, {"consumerGroup": "tags", "topic": TOPIC, "queueId": 0, "commitOffset": 0}))
         assert pull(c, "tags", "TAG", 0) == [b"1", b"2"], "as Go sends it"
-        c.socket.sendall(remoting.frame(MEMBERS, {"consumerGroup": "tags"}, opaque=-1).replace(b'"JAVA"', b'  "GO"'))
-        assert c.call(MEMBERS, {"consumerGroup": "tags"}).code == 1 and -1 not in c.early, (
+        c.socket.sendall(
+            remoting.frame(remoting.MEMBERS, {"consumerGroup": "tags"}, opaque=-1).replace(b'"JAVA"', b'  "GO"')
+        )
+        assert c.call(remoting.MEMBERS, {"consumerGroup": "tags"}).code == 1 and -1 not in c.early, (
             "Go would take the error for an empty list"
         )
         subscribe(other, "tags", "TAG", "*", 4)

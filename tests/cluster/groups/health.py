@@ -6,7 +6,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.harness import Broker, NameServer, case, main, merged, tool, wait_for
+from tests.harness import Broker, NameServer, case, main, merged, remoting, tool, wait_for
 from tests.harness.audit import Ledger, Producer, audit
 from tests.harness.findings import ever_found, findings, wait_ended, wait_found, wait_sound, watcher
 from tests.harness.pair import TOPIC, Pair, fails, inject_faults, succeeds, wait_state
@@ -16,7 +16,6 @@ from tests.harness.web import Web, promtool
 
 LONGEST_GRACE = 10  # seconds, of what a start or a change of master could bring
 REGISTRATION_GRACE = 5
-UPDATE_CONFIG = 25
 
 
 def cluster_status(namesrv, *flags):
@@ -58,7 +57,7 @@ def reload_watcher(broker, report):
 
 
 def change(broker, setting):
-    assert broker.call(UPDATE_CONFIG, body=setting.encode()).code == 0
+    assert broker.call(remoting.UPDATE_CONFIG, body=setting.encode()).code == 0
 
 
 @case("sound/lone-and-pair")

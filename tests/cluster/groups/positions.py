@@ -24,7 +24,6 @@ from tests.harness.raft_group import STEADY, Group
 from tests.harness.servers import verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
-HEARTBEAT, LOCK, DELETE_GROUP, DELETE_TOPIC, RESET = 34, 41, 207, 215, 222
 ASK_AGAIN, NOT_SUBSCRIBED = 20, 24
 OFTEN = {"query": {"flush_consumer_offset_ms": 100}}
 SETUPS = {"lone": Alone, "pair": SyncPair, "raft": RaftGroup}
@@ -32,7 +31,8 @@ SETUPS = {"lone": Alone, "pair": SyncPair, "raft": RaftGroup}
 
 def reset(broker, offset):
     return broker.call(
-        RESET, {"topic": TOPIC, "group": GROUP, "timestamp": 0, "isForce": "true", "queueId": 0, "offset": offset}
+        remoting.RESET_OFFSET,
+        {"topic": TOPIC, "group": GROUP, "timestamp": 0, "isForce": "true", "queueId": 0, "offset": offset},
     )
 
 
@@ -46,7 +46,7 @@ class Member(Consumer):
     def join(self, connection):
         data = {"groupName": self.group, "consumeType": "CONSUME_PASSIVELY", "messageModel": "BROADCASTING"}
         beat = {"clientID": f"10.0.0.1@{self.name}", "consumerDataSet": [data]}
-        call = connection.start(HEARTBEAT, body=json.dumps(beat).encode())
+        call = connection.start(remoting.HEARTBEAT, body=json.dumps(beat).encode())
         done(connection.wait(call))
 
 
@@ -78,7 +78,7 @@ def created_again(ctx, variant):
     old = fill(setup.master(), "old", 100)
     assert all(consumer.read(setup.master()) == old for consumer in consumers)
     done(consumers[0].commit(setup.master()))
-    done(setup.master().call(DELETE_TOPIC, {"topic": TOPIC}))
+    done(setup.master().call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     if variant == "pair":  # whose changes of role wait for the slave's tables, not for a topic
         wait_for("the slave has deleted it", lambda: all(TOPIC not in n.topics() for n in setup.nodes))
     master = change_master(setup)
@@ -99,7 +99,7 @@ def member_returns(ctx, variant):
     setup = formed(ctx, variant)
     early, late = Member("early"), Member("late")
     assert fill(setup.master(), "old", 10) == early.read(setup.master()) == late.read(setup.master())
-    done(setup.master().call(DELETE_TOPIC, {"topic": TOPIC}))
+    done(setup.master().call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     setup.master().create_topic(TOPIC, 1)
     new = fill(setup.master(), "new", 13)
     assert early.read(setup.master()) == new
@@ -118,7 +118,7 @@ def created_much_later(ctx):
     broker, consumer = Broker(ctx, None, config=EXPIRING).start(), Consumer()
     broker.create_topic(TOPIC, 1)
     assert fill(broker, "old", 10) == consumer.read(broker)
-    done(broker.call(DELETE_TOPIC, {"topic": TOPIC}))
+    done(broker.call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     with broker.client() as c:
         for _ in range(5):
             done(c.send("Other", bytes(100_000), 0))
@@ -133,7 +133,7 @@ def without_notes(ctx, variant):
     """A deletion from before an upgrade sends nobody back. It does if a crash may have taken the notes."""
     broker, consumer = Broker(ctx, None).start(), Consumer(offset=4)
     for prefix in ("old", "new"):
-        broker.call(DELETE_TOPIC, {"topic": TOPIC})
+        broker.call(remoting.DELETE_TOPIC, {"topic": TOPIC})
         broker.create_topic(TOPIC, 1)
         names = fill(broker, prefix, 10)
     (broker.stop if variant == "upgraded" else broker.kill)()
@@ -170,11 +170,11 @@ def deleted_lock(ctx, variant):
     def gets_lock(client):
         queues = [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}]
         body = json.dumps({"consumerGroup": GROUP, "clientId": client, "mqSet": queues}).encode()
-        return bool(json.loads(done(verdict(setup.master(), LOCK, body=body)).body)["lockOKMQSet"])
+        return bool(json.loads(done(verdict(setup.master(), remoting.LOCK, body=body)).body)["lockOKMQSet"])
 
     setup = formed(ctx, variant)
     assert gets_lock("owner") and not gets_lock("heir")
-    done(setup.master().call(DELETE_TOPIC, {"topic": TOPIC}))
+    done(setup.master().call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     setup.master().create_topic(TOPIC, 1)
     if variant != "lone":
         change_master(setup)
@@ -297,13 +297,13 @@ def pending_reset(ctx, variant):
 
 
 def delete_group(master):
-    done(master.call(DELETE_GROUP, {"groupName": GROUP, "removeOffset": "true"}))
+    done(master.call(remoting.DELETE_GROUP, {"groupName": GROUP, "removeOffset": "true"}))
     with master.client() as c:
         done(c.pull(TOPIC, 0, 0, group=GROUP))  # creates it again
 
 
 def create_topic_again(master):
-    done(master.call(DELETE_TOPIC, {"topic": TOPIC}))
+    done(master.call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     master.create_topic(TOPIC, 4)
     fill(master, "new", 20)
     with master.client() as c:

@@ -25,7 +25,6 @@ from tests.harness.pair import (
 )
 from tests.harness.servers import tool, topic_fields
 
-SEND_BACK, END_TRANSACTION, DELETE_TOPIC, RECALL = 36, 37, 215, 370
 COMMIT, ROLLBACK = 8, 12
 TIMER, HALF, SCHEDULE = "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC", "SCHEDULE_TOPIC_XXXX"
 
@@ -112,14 +111,14 @@ def waiting(ctx):
     send("level", DELAY=18)
     send("timer", TIMER_DELIVER_MS=due)
     handle = send("recalled", TIMER_DELIVER_MS=due).ext["recallHandle"]
-    done(old.call(RECALL, {"topic": TOPIC, "recallHandle": handle}))
+    done(old.call(remoting.RECALL, {"topic": TOPIC, "recallHandle": handle}))
     for name, outcome in (("committed", COMMIT), ("rolled-back", ROLLBACK), ("pending", None)):
         half = send(name, TRAN_MSG="true", PGROUP="raw-producer")
         fields = {"producerGroup": "raw-producer", "msgId": name, "tranStateTableOffset": half.ext["queueOffset"]}
         fields |= {"commitLogOffset": guarded.position(half), "commitOrRollback": outcome}
-        assert outcome is None or old.call(END_TRANSACTION, fields).code == 0
+        assert outcome is None or old.call(remoting.END_TRANSACTION, fields).code == 0
     for level in (1, 17, -1):
-        done(old.call(SEND_BACK, {"offset": guarded.position(first), "group": GROUP, "delayLevel": level}))
+        done(old.call(remoting.SEND_BACK, {"offset": guarded.position(first), "group": GROUP, "delayLevel": level}))
     delivered = ["committed", "level-due", "retried", "shared-level", "shared-timer", "timer-due"]
     wait_for("the deliveries", lambda: sorted(bodies(old)) == delivered and bodies(old, "%RETRY%" + GROUP))
     assert resend(save(), new.start())["sent"] == 9
@@ -169,7 +168,7 @@ def obstacles(ctx):
     fill(old, "body", 3)
     path = save()
     path.write_bytes(path.read_bytes().replace(b"body1", b"bodyX"))
-    done(new.start().call(DELETE_TOPIC, {"topic": "Again"}))
+    done(new.start().call(remoting.DELETE_TOPIC, {"topic": "Again"}))
     new.create_topic("Again", 1)
     assert resend(path, new, code=1) == {"sent": 2, "deleted": 1, "rejected": 1, "damaged": 1}
     assert bodies(new) == [*kept, "body0", "body2"] and bodies(new, "Again") == []

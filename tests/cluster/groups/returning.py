@@ -13,7 +13,7 @@ from tests.harness import HANG, Broker, NameServer, case, cluster, free_port, me
 from tests.harness.pair import TOPIC, inject_faults, succeeds
 from tests.harness.raft_group import STEADY, Group
 
-SYSTEM_ERROR, TOPIC_NOT_EXIST, ALL_TOPICS, HOUR = 1, 17, 206, 3_600_000
+SYSTEM_ERROR, TOPIC_NOT_EXIST, HOUR = 1, 17, 3_600_000
 
 
 def with_grace(namesrv, ms, broker_groups=()):
@@ -51,7 +51,7 @@ def until_masters(ctx):
     Broker(ctx, namesrv).start().create_topic(TOPIC)
     Broker(ctx, namesrv, 1, "tenon.replication.sync", config={"broker": {"name": "broker-b"}}).start()
     namesrv.wait_logged("broker registered", count=2)
-    for code in (remoting.ROUTE, remoting.CLUSTER_INFO, ALL_TOPICS):
+    for code in (remoting.ROUTE, remoting.CLUSTER_INFO, remoting.NAMESRV_TOPICS):
         with namesrv.client() as c:
             answer = c.call(code, {"topic": TOPIC})
             assert answer.code == SYSTEM_ERROR and "the master of broker-b to" in answer.remark and not answer.body, (

@@ -12,18 +12,7 @@ from pathlib import Path
 
 from tests import harness
 from tests.harness import Broker, case, remoting, wait_for
-from tests.harness.archive_site import (
-    CLEAN_LOG,
-    COMPACT,
-    DELETE_TOPIC,
-    HASTY,
-    LONG,
-    expire,
-    lone,
-    read,
-    roll,
-    set_topic,
-)
+from tests.harness.archive_site import COMPACT, HASTY, LONG, expire, lone, read, roll, set_topic
 from tests.harness.audit import Ledger, audit, segment_path
 from tests.harness.findings import ever_found, findings, wait_ended, wait_found
 from tests.harness.pair import (
@@ -45,7 +34,6 @@ from tests.harness.servers import free_port
 from tests.harness.web import done
 
 DOUBTFUL = "table_doubtful"
-UPDATE_CONFIG, GET_CONFIG, ALL_GROUPS, DELETE_GROUP, CLEAN_UNUSED = 25, 26, 201, 207, 316
 GROUPS, OFFSETS = "subscriptionGroup.json", "consumerOffset.json"
 
 
@@ -79,7 +67,7 @@ def remove(path):
 
 
 def groups(node):
-    return json.loads(done(node.call(ALL_GROUPS)).body)["subscriptionGroupTable"]
+    return json.loads(done(node.call(remoting.ALL_GROUPS)).body)["subscriptionGroupTable"]
 
 
 def queues(node, topic=TOPIC):
@@ -165,7 +153,7 @@ def hidden_queues(ctx, variant):
         wait_for("they are a second old", lambda: c.offset(remoting.MIN_OFFSET, "Short", 0) == 3)
     broker.stop()
     variant(table(broker), older)
-    cleaned = broker.start().call(CLEAN_UNUSED)
+    cleaned = broker.start().call(remoting.CLEAN_UNUSED)
     assert [audit(ledger, broker) for ledger in ledgers] == [12, 12]
     assert DOUBTFUL in cleaned.remark
 
@@ -210,8 +198,8 @@ def outdated(ctx, which="master"):
     done(set_topic(pair.master, "+message.type=FIFO", "Added", 2))
     pair.master.create_topic(TOPIC, 8)
     put_group(pair.master, "Added")
-    done(pair.master.call(DELETE_TOPIC, {"topic": "Doomed"}))
-    done(pair.master.call(DELETE_GROUP, {"groupName": "Doomed"}))
+    done(pair.master.call(remoting.DELETE_TOPIC, {"topic": "Doomed"}))
+    done(pair.master.call(remoting.DELETE_GROUP, {"groupName": "Doomed"}))
     pair.ledger = Ledger(TOPIC, 8)
     pair.fill(16)
     level(pair)
@@ -304,7 +292,7 @@ def deleted_group(ctx):
     put_group(pair.master, "Doomed")
     level(pair.join())
     pair.slave.stop()
-    done(pair.master.call(DELETE_GROUP, {"groupName": "Doomed"}))
+    done(pair.master.call(remoting.DELETE_GROUP, {"groupName": "Doomed"}))
     pair.master.stop()
     with pair.slave.start().client() as c:
         for n in range(5):
@@ -442,10 +430,10 @@ def lost_settings(ctx):
     def settings_after(change):
         broker.stop()
         change(path)
-        return set(done(broker.start().call(GET_CONFIG)).body.split())
+        return set(done(broker.start().call(remoting.GET_CONFIG)).body.split())
 
     longer, others = {b"fileReservedTime=100"}, {b"waitingReservedHours=1", b"maxMsgsNumBatch=99"}
-    done(broker.call(UPDATE_CONFIG, body=b"\n".join(longer | others)))
+    done(broker.call(remoting.UPDATE_CONFIG, body=b"\n".join(longer | others)))
     for _ in range(2):
         assert settings_after(remove) & (longer | others) == longer
     assert b"fileReservedTime=0" in settings_after(lambda path: put(path, b"")) & settings_after(remove)
@@ -526,7 +514,7 @@ def future_file_time(ctx):
     broker.stop()
     os.utime(segment_path(broker.store, 0), (time.time() + 365 * 86400,) * 2)
     broker.start()
-    wait_for("it expires", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) > 0)
+    wait_for("it expires", lambda: broker.call(remoting.DELETE_EXPIRED).code == 0 and log_min(broker) > 0)
 
 
 if __name__ == "__main__":

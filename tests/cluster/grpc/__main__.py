@@ -39,8 +39,6 @@ from tests.harness.certificates import authority, issue
 from tests.harness.grpc_site import (
     ATTEMPT,
     CHECK,
-    CONSUME_DIRECTLY,
-    CONSUMERS,
     DELIVERY,
     GROUP,
     HALF,
@@ -51,13 +49,10 @@ from tests.harness.grpc_site import (
     LITE,
     MIB,
     PRIORITY,
-    PRODUCERS,
     QUEUE,
-    RUNNING_INFO,
     SETTINGS,
     TAG,
     TYPE,
-    UPDATE_GROUP,
     closed_by_server,
     connect,
     create,
@@ -152,7 +147,7 @@ def kinds(ctx):
     name = topic(broker, "Steps", "FIFO", 16)
     done(
         broker.call(
-            UPDATE_GROUP,
+            remoting.UPDATE_GROUP,
             {},
             json.dumps({"groupName": "ordered", "consumeMessageOrderly": True, "retryMaxTimes": 2}).encode(),
         )
@@ -217,23 +212,27 @@ def sessions(ctx):
     assert (check(1, 4), check(1, 1, 2)) == (b"orphan", name.encode())
     for _ in range(2):
         expect(producer.answer_check(check))
-    assert list(members(broker, PRODUCERS, name)) == [producer.id]
+    assert list(members(broker, remoting.PRODUCER_CONNECTIONS, name)) == [producer.id]
     producer.cancel(stream)
-    wait_for("without a stream it is asked no more", lambda: not members(broker, PRODUCERS, name))
+    wait_for("without a stream it is asked no more", lambda: not members(broker, remoting.PRODUCER_CONNECTIONS, name))
 
     stream = c.consumer_settings(name, "ledger")
     expect(c.next(stream))
     [held] = c.receive_all(name, "ledger", 1, lease=True)
     assert (
-        held(4) == b"orphan" and len(stored(broker, name)) == 1 and members(broker, CONSUMERS, "ledger") == {c.id: "GO"}
+        held(4) == b"orphan"
+        and len(stored(broker, name)) == 1
+        and members(broker, remoting.CONSUMER_CONNECTIONS, "ledger") == {c.id: "GO"}
     )
     with broker.client() as admin:
-        asked = admin.start(RUNNING_INFO, {"consumerGroup": "ledger", "clientId": c.id, "jstackEnable": "true"})
+        asked = admin.start(
+            remoting.RUNNING_INFO, {"consumerGroup": "ledger", "clientId": c.id, "jstackEnable": "true"}
+        )
         c.write(stream, wire.framed({1: {1: OK}, 3: {1: c.next(stream)(6, 1), 2: "the stack"}}), end=False)
         info = json.loads(done(admin.wait(asked)).body)
         assert info["jstack"] == "the stack" and [one["topic"] for one in info["subscriptionSet"]] == [name]
         asked = admin.start(
-            CONSUME_DIRECTLY,
+            remoting.CONSUME_DIRECTLY,
             {"consumerGroup": "ledger", "clientId": c.id, "msgId": stored(broker, name)[0].msg_id, "topic": name},
         )
         shown = c.next(stream)(7)
@@ -244,7 +243,7 @@ def sessions(ctx):
     assert other.receive(name, "ledger") == []
     expect(c.call("NotifyClientTermination", {1: {2: "ledger"}}))
     expect(other.ack("ledger", *other.receive_all(name, "ledger", 1)))
-    wait_for("it has left", lambda: c.id not in members(broker, CONSUMERS, "ledger"))
+    wait_for("it has left", lambda: c.id not in members(broker, remoting.CONSUMER_CONNECTIONS, "ledger"))
 
     for n in range(20):  # the message races the cancellation
         waiting = other.start_receive(name, "ledger", wait=20)
@@ -462,7 +461,7 @@ def timeouts(ctx):
     assert idle.goaway and not unfinished.goaway and not deaf.goaway
     expect(alive.next(stream))
     time.sleep(15)  # beyond the broker's patience with a client that sends no heartbeat
-    assert list(members(broker, PRODUCERS, name)) == [alive.id]
+    assert list(members(broker, remoting.PRODUCER_CONNECTIONS, name)) == [alive.id]
 
 
 if harness.FULL:

@@ -8,39 +8,11 @@ from pathlib import Path
 
 from tests.harness import HANG, Broker, case, merged, remoting, wait_for
 from tests.harness import grpc_wire as wire
-from tests.harness.grpc_site import (
-    ATTEMPT,
-    CHECK,
-    CONSUME_DIRECTLY,
-    HALF,
-    SETTINGS,
-    connect,
-    create,
-    lone,
-    turned_away,
-    with_grpc,
-)
+from tests.harness.grpc_site import ATTEMPT, CHECK, HALF, SETTINGS, connect, create, lone, turned_away, with_grpc
 from tests.harness.grpc_wire import UNAUTHORIZED, expect
-from tests.harness.guarded import (
-    ACCOUNTS,
-    ADMIN,
-    CREATE_ACL,
-    CREATE_USER,
-    DELETE_USER,
-    UPDATE_ACL,
-    UPDATE_USER,
-    Caller,
-    acl_request,
-    done,
-    entry,
-    heartbeat,
-    refused,
-    user_request,
-)
-from tests.harness.pop_client import LONG, POLL, POLLING_INFO, POP
+from tests.harness.guarded import ACCOUNTS, ADMIN, Caller, acl_request, done, entry, heartbeat, refused, user_request
+from tests.harness.pop_client import LONG, POLL
 from tests.harness.raft_group import BRISK
-
-HEARTBEAT, CHECK_BACK, SEND_REPLY = 34, 39, 325
 
 
 def with_accounts(ctx, **options):
@@ -54,10 +26,12 @@ def with_accounts(ctx, **options):
 
 def user_with_topic(broker, admin, name, sources=()):
     create(broker.namesrv, [broker], name, "MIXED", 1, ADMIN)
-    done(admin.call(*user_request(CREATE_USER, name, password="first-secret")))
+    done(admin.call(*user_request(remoting.CREATE_USER, name, password="first-secret")))
     done(
         admin.call(
-            *acl_request(CREATE_ACL, name, entry(f"Topic:{name}", "Pub,Sub", sources=sources), entry("Group:*", "Sub"))
+            *acl_request(
+                remoting.CREATE_ACL, name, entry(f"Topic:{name}", "Pub,Sub", sources=sources), entry("Group:*", "Sub")
+            )
         )
     )
     return name, "first-secret"
@@ -93,10 +67,15 @@ def taken_away(ctx):
             },
         )
         pop_fields = {**names, "queueId": -1, "maxMsgNums": 1, "invisibleTime": LONG, "pollTime": POLL}
-        pop, large_pop = old.start(POP, pop_fields), old.start(POP, pop_fields | {"unknown": "x" * 5000})
-        done(old.call(HEARTBEAT, body=heartbeat({name: name}, [name], client=name)))
+        pop, large_pop = (
+            old.start(remoting.POP, pop_fields),
+            old.start(remoting.POP, pop_fields | {"unknown": "x" * 5000}),
+        )
+        done(old.call(remoting.HEARTBEAT, body=heartbeat({name: name}, [name], client=name)))
         receive = new.start_receive(name, name, wait=20, count=1)
-        wait_for("they wait", lambda: admin.call(POLLING_INFO, {**names, "queueId": -1}).ext["pollingNum"] == "3")
+        wait_for(
+            "they wait", lambda: admin.call(remoting.POLLING_INFO, {**names, "queueId": -1}).ext["pollingNum"] == "3"
+        )
         done(admin.call(*change))
         sent = [done(admin.send(name, b"secret", 0)) for _ in range(2)]
         assert old.wait(large_pop).code == 14
@@ -104,18 +83,18 @@ def taken_away(ctx):
             assert b"secret" in old.wait(pull).body and b"secret" in old.wait(pop).body and new.received(receive)
             expect(witness.send(name, b"secret", system=HALF))
             assert new.take(stream, CHECK)(1, 4) == b"secret"
-            return wait_for("a check-back", lambda: old.read().code == CHECK_BACK)
+            return wait_for("a check-back", lambda: old.read().code == remoting.CHECK_BACK)
         refused(old.wait(pull))
         refused(old.wait(pop))
         expect(new.finish(receive), UNAUTHORIZED)
         assert [m(3, ATTEMPT) for m in witness.receive_all(name, name, 2)] == [1, 1]
         assert (
             "not online"
-            in admin.call(CONSUME_DIRECTLY, {**names, "clientId": name, "msgId": sent[0].ext["msgId"]}).remark
+            in admin.call(remoting.CONSUME_DIRECTLY, {**names, "clientId": name, "msgId": sent[0].ext["msgId"]}).remark
         )
         assert (
             "not found"
-            in admin.call(SEND_REPLY, admin.send_header(name, 0, {"REPLY_TO_CLIENT": name}), b"secret").remark
+            in admin.call(remoting.SEND_REPLY, admin.send_header(name, 0, {"REPLY_TO_CLIENT": name}), b"secret").remark
         )
         checks = witness.producer_settings(name)
         witness.take(checks, SETTINGS)
@@ -124,17 +103,17 @@ def taken_away(ctx):
         for _ in range(6):
             witness.take(checks, CHECK)
         new.sync()
-        old.start(HEARTBEAT, body=heartbeat())
+        old.start(remoting.HEARTBEAT, body=heartbeat())
         assert b"secret" not in b"".join(stream.messages)
         while not (frame := old.read()).flag & 1:
-            assert frame.code != CHECK_BACK
+            assert frame.code != remoting.CHECK_BACK
         return witness.close()
 
-    check("changed", user_request(UPDATE_USER, "changed", password="second-secret"))
-    check("disabled", user_request(UPDATE_USER, "disabled", userStatus="disable"))
-    check("deleted", user_request(DELETE_USER, "deleted"))
-    check("denied", acl_request(UPDATE_ACL, "denied", entry("Topic:denied", "Pub,Sub", "Deny")))
-    check("untouched", user_request(DELETE_USER, "denied"), revokes=False)
+    check("changed", user_request(remoting.UPDATE_USER, "changed", password="second-secret"))
+    check("disabled", user_request(remoting.UPDATE_USER, "disabled", userStatus="disable"))
+    check("deleted", user_request(remoting.DELETE_USER, "deleted"))
+    check("denied", acl_request(remoting.UPDATE_ACL, "denied", entry("Topic:denied", "Pub,Sub", "Deny")))
+    check("untouched", user_request(remoting.DELETE_USER, "denied"), revokes=False)
 
 
 @case("access/stream-of-the-old-password")
@@ -144,7 +123,7 @@ def old_stream(ctx):
     c = connect(ctx, broker, account=user_with_topic(broker, admin, "shop"))
     stream = c.producer_settings("shop")
     c.take(stream, SETTINGS)
-    done(admin.call(*user_request(UPDATE_USER, "shop", password="second-secret")))
+    done(admin.call(*user_request(remoting.UPDATE_USER, "shop", password="second-secret")))
     c.headers = connect(ctx, broker, account=("shop", "second-secret"), client_id=c.id).headers
     expect(c.call("Heartbeat", {}))
     expect(c.send("shop", b"secret", system=HALF))

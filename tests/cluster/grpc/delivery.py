@@ -28,7 +28,7 @@ from tests.harness.grpc_wire import Client, expect, message
 from tests.harness.guarded import done
 from tests.harness.lite_client import PARENT, put, with_lite
 from tests.harness.pair import EXPIRING, expire_all_but_the_last_segment
-from tests.harness.pop_client import STATE, Consumer, put_group, send, with_options
+from tests.harness.pop_client import Consumer, put_group, send, with_options
 
 LEASE = 12  # seconds
 BEAT = {1: {2: "g"}, 2: wire.PUSH_CONSUMER}
@@ -90,7 +90,7 @@ def lost_response(ctx):
         )
 
     wait_for("the lost messages are visible", lost_ones_are_back, every=0.5)
-    states = {name: done(watchers[name].about(STATE, 0)).ext for name in kept + lost}
+    states = {name: done(watchers[name].about(remoting.MESSAGE_STATE, 0)).ext for name in kept + lost}
     assert stalled() or all(state.get("leaseOwner") == name for name, state in states.items()), states
     assert stalled() or [states[name]["state"] for name in kept] == ["IN_FLIGHT"] * 2, states
     for one in held[:2]:

@@ -7,18 +7,7 @@ import time
 
 from tests.harness import Broker, NameServer, case, remoting, sanitizers, wait_for
 from tests.harness import grpc_wire as wire
-from tests.harness.grpc_site import (
-    CONSUMERS,
-    LARGE,
-    MIB,
-    closed_by_server,
-    connect,
-    create,
-    lone,
-    members,
-    topic,
-    with_grpc,
-)
+from tests.harness.grpc_site import LARGE, MIB, closed_by_server, connect, create, lone, members, topic, with_grpc
 from tests.harness.grpc_wire import expect
 from tests.harness.guarded import done
 from tests.harness.pair import inject_faults
@@ -26,7 +15,6 @@ from tests.harness.web import fetch
 
 BEAT = {1: {2: "g"}, 2: wire.SIMPLE_CONSUMER}
 SERVING, NOT_SERVING = 1, 2
-HEARTBEAT, MEMBERS_CHANGED = 34, 40
 
 
 def start(c, path, request, end=True):
@@ -44,7 +32,7 @@ def subscriptions(ctx):
         if name:
             c.receive(name, "g", more={3: {1: 1, 2: tags}})
         expect(c.call("Heartbeat", BEAT))
-        shown = json.loads(done(broker.call(CONSUMERS, {"consumerGroup": "g"})).body)
+        shown = json.loads(done(broker.call(remoting.CONSUMER_CONNECTIONS, {"consumerGroup": "g"})).body)
         return sorted(shown["subscriptionTable"]), int(broker.runtime()["subscriptionMismatchGroups"])
 
     assert state_after(first, topic(broker, "A")) == state_after(second) == (["A"], 0)
@@ -55,7 +43,7 @@ def subscriptions(ctx):
     assert state_after(first, "A", "red") == (["A", "B"], 0)
     assert state_after(second, "A", "blue") == (["A", "B"], 1)
     second.close()
-    wait_for("it has left", lambda: len(members(broker, CONSUMERS, "g")) == 1)
+    wait_for("it has left", lambda: len(members(broker, remoting.CONSUMER_CONNECTIONS, "g")) == 1)
     assert state_after(first) == (["A"], 0)
 
 
@@ -73,9 +61,9 @@ def many_members(ctx):
                     {"groupName": "g", "consumeType": "CONSUME_ACTIVELY", "messageModel": "CLUSTERING"}
                 ],
             }
-            member.start(HEARTBEAT, fields, json.dumps(body).encode())
+            member.start(remoting.HEARTBEAT, fields, json.dumps(body).encode())
             while not (frame := member.read()).flag & 1:
-                told[member] += frame.code == MEMBERS_CHANGED
+                told[member] += frame.code == remoting.MEMBERS_CHANGED
             done(frame)
             return told[member]
 
@@ -85,9 +73,9 @@ def many_members(ctx):
         for n in range(300):
             expect(c.call("Heartbeat", BEAT, {"x-mq-client-id": f"member-{n}"}))
         wait_for("the one that pulls has been told", lambda: notices(pulling) == 301)
-        assert notices(popping, pops="true") == 0 and len(members(broker, CONSUMERS, "g")) == 302
+        assert notices(popping, pops="true") == 0 and len(members(broker, remoting.CONSUMER_CONNECTIONS, "g")) == 302
         c.close()
-        wait_for("they have left", lambda: len(members(broker, CONSUMERS, "g")) == 2)
+        wait_for("they have left", lambda: len(members(broker, remoting.CONSUMER_CONNECTIONS, "g")) == 2)
 
 
 @case("operation/reflection")

@@ -30,12 +30,11 @@ from tests.harness.web import (
     serve,
 )
 
-RUNTIME, ROUTE = 28, 105
 CLERK = ("the-clerk", "clerk-secret")
 
 
 def routed(namesrv, topic):
-    answer = namesrv.call(ROUTE, {"topic": topic})
+    answer = namesrv.call(remoting.ROUTE, {"topic": topic})
     return (
         sorted(q["brokerName"] for q in remoting.java_json(answer.body.decode())["queueDatas"])
         if answer.code == 0
@@ -161,7 +160,7 @@ def discard_is_logged(ctx):
     dead_letter(web, "Billing", ADMIN)
     wait_for("the route of the dead letters", lambda: routed(namesrv, "%DLQ%Billing"))
     Path(web.broker.folder, "accounts.yml").write_text(ACCOUNTS.replace("127.0.0.1", "127.0.0.2"))
-    wait_for("the white list ends", lambda: web.broker.call(RUNTIME).code != 0)
+    wait_for("the white list ends", lambda: web.broker.call(remoting.RUNTIME_INFO).code != 0)
     succeeds(namesrv, "dlq", "discard", "Billing", "--all", "--access-key", ADMIN[0], "--secret-key", ADMIN[1])
     web.broker.wait_logged(f"account={ADMIN[0]}", "TENON_DLQ_JOURNAL,Billing")
 

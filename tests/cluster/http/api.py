@@ -14,7 +14,6 @@ from tests.cluster.http.site import MIB, Site, all_pages, effects, stock
 from tests.harness import FULL, HANG, case, cluster, pop_client, remoting, wait_for
 from tests.harness.web import ADMIN, READER, commit, committed, consumed, done, fail, give_up, join, serve
 
-END_TRANSACTION, RECALL, TOPIC_LIST, GROUP_LIST = 37, 370, 18, 225
 COMMIT, ROLLBACK = 8, 12
 
 
@@ -154,7 +153,7 @@ def waiting(ctx):
             if outcome:
                 done(
                     c.call(
-                        END_TRANSACTION,
+                        remoting.END_TRANSACTION,
                         {
                             "producerGroup": "raw-producer",
                             "tranStateTableOffset": sent.ext["queueOffset"],
@@ -184,7 +183,8 @@ def waiting(ctx):
         ]
         done(
             c.call(
-                RECALL, {"topic": "Orders", "recallHandle": timed.ext["recallHandle"], "producerGroup": "raw-producer"}
+                remoting.RECALL,
+                {"topic": "Orders", "recallHandle": timed.ext["recallHandle"], "producerGroup": "raw-producer"},
             )
         )
         assert [e["state"] for e in state("timed", "recalled")["events"]] == ["scheduled", "recalled"]
@@ -318,7 +318,7 @@ def groups(ctx):
     popper.ack(again[b"k0"], again[b"k2"])
     message = again[b"k1"]
     for _ in range(2):  # a resent one can die and be resent again
-        done(popper.by_handle(pop_client.DEAD_LETTER, message))
+        done(popper.by_handle(remoting.DEAD_LETTER, message))
         becomes("Pop", "dead", 1)
         assert web.v1("dead-letters/resend", group="Pop", all=True)["count"] == 1
         [message] = popper.take(1)
@@ -693,7 +693,7 @@ def many(ctx):
         names = [f"{i:05}" for i in range(first, first + 1000)]
         done(
             web.broker.call(
-                TOPIC_LIST,
+                remoting.UPDATE_TOPICS,
                 body=json.dumps(
                     {
                         "topicConfigList": [
@@ -705,7 +705,8 @@ def many(ctx):
         )
         done(
             web.broker.call(
-                GROUP_LIST, body=json.dumps({"groupConfigList": [{"groupName": f"group-{n}"} for n in names]}).encode()
+                remoting.UPDATE_GROUPS,
+                body=json.dumps({"groupConfigList": [{"groupName": f"group-{n}"} for n in names]}).encode(),
             )
         )
     stock(web.broker, 3, topic="topic-07777")

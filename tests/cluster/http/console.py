@@ -11,9 +11,9 @@ from tests.harness.findings import watcher
 from tests.harness.pair import inject_faults, node, succeeds, wait_tables
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.raft_group import raft as raft_command
+from tests.harness.remoting import SEND, UPDATE_OFFSET, UPDATE_USER
 from tests.harness.web import ADMIN, PEER, READER, Web, commit, committed, consumed, done, fail, give_up, join, serve
 
-UPDATE_USER = 3002
 KEEPS_IDLE = {"clients": {"idle_connection_ms": 0}}  # a case's own connections are silent while the browser works
 MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script><b>bold</b>'
 
@@ -438,7 +438,7 @@ def accounts(ctx):
     web = serve(ctx, acl=True)
     with web.broker.client() as c:
         stock(web.broker, c)
-        done(c.call(remoting.SEND, c.send_header("Salaries"), b"secret"))
+        done(c.call(SEND, c.send_header("Salaries"), b"secret"))
     b = Browser(ctx)
 
     b.open(web.url + "#/topics")
@@ -504,9 +504,7 @@ def two_groups(ctx):
             for i in range(40)
         ]
         web.v1("groups/set", ADMIN, group="Billing", broker="broker-a")
-        raft.call(
-            remoting.UPDATE_OFFSET, {"consumerGroup": "Billing", "topic": "Orders", "queueId": 0, "commitOffset": 0}
-        )
+        raft.call(UPDATE_OFFSET, {"consumerGroup": "Billing", "topic": "Orders", "queueId": 0, "commitOffset": 0})
         for group, offset in (("Billing", 10), ("Shipping", 10), ("Refunds", 2), ("Audit", 2)):
             commit(c, group, "Orders", 0, offset)
         for i in (3, 4, 5):
@@ -586,7 +584,7 @@ def two_groups(ctx):
     raft.wait_routed()
     wait_for(
         "a send to the new leader",
-        lambda: raft[raft.leader()].call(remoting.SEND, remoting.Client.send_header("Orders", 1), b"second").code == 0,
+        lambda: raft[raft.leader()].call(SEND, remoting.Client.send_header("Orders", 1), b"second").code == 0,
     )
     b.open(web.url + "#/messages?topic=Orders&broker=broker-a")
     b.wait_text("tbody", "first")

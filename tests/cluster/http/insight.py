@@ -15,7 +15,7 @@ from tests.harness.pair import TOPIC
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.web import ADMIN, PEER, READER, Web, commit, consumed, done, fail, join, serve
 
-RESET, RECALL, HOUR_MS = 222, 370, 3_600_000
+HOUR_MS = 3_600_000
 WAITS = {"timer": {"recall_message": True}, "send": {"message_delay_level": "1s 1h 3h"}}
 
 
@@ -83,7 +83,7 @@ def skips(ctx):
         web.v1("groups/skip", group="Pull", **place)
         done(c.pull("Orders", 0, 2, group="Pull"))
         commit(c, "Pull", "Orders", 0, 3)
-        done(c.call(RESET, {"group": "Pull", "topic": "Orders", "timestamp": -1, "isForce": "true"}))
+        done(c.call(remoting.RESET_OFFSET, {"group": "Pull", "topic": "Orders", "timestamp": -1, "isForce": "true"}))
         wait_skipped(web, "Pull", [1, 3, 4, 5])
         assert view(web, "k0", "Pull")["state"] == view(web, "k2", "Pull")["state"] == "consumed"
         web.v1("groups/reset", group="Pull", offset=4, **place)
@@ -243,7 +243,7 @@ def waiting_messages(ctx):
     for key in ("nobody", "nothing"):  # such recalls hide no message from a drain
         done(
             site.a.call(
-                RECALL,
+                remoting.RECALL,
                 {
                     "topic": "Orders",
                     "recallHandle": base64.urlsafe_b64encode(f"v1 Orders broker-a {same_ms} {key}".encode()).decode(),

@@ -8,6 +8,7 @@ import time
 from tests import harness
 from tests.harness import case, free_port, java_scrape, pop_client, wait_for, web
 from tests.harness.conf_files import FileBroker, converted, refused, run, write
+from tests.harness.remoting import RESET_OFFSET
 
 # The reasons, each with the differences that it explains. Names are without "rocketmq_".
 DIFFERENCES = {
@@ -128,7 +129,7 @@ def ready_and_in_flight(ctx):
         web.done(c.pull("T", 1, 0, group="G"))
         web.commit(c, "G", "T", 0, 5)
         assert counts() == [0, 4, 4] and ages()[1] == 0
-        web.done(c.call(222, {"group": "G", "topic": "T", "timestamp": -1, "queueId": 0, "offset": 1}))
+        web.done(c.call(RESET_OFFSET, {"group": "G", "topic": "T", "timestamp": -1, "queueId": 0, "offset": 1}))
         assert counts() == [5, 3, 8], counts()
     site.broker.stop()
     site.broker.start()

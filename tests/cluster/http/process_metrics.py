@@ -13,8 +13,6 @@ from tests.harness import HANG, NameServer, case, remoting, wait_for
 from tests.harness.pair import node
 from tests.harness.web import WebNameServer, promtool, serve
 
-REGISTER_BROKER, ALL_TOPICS = 103, 206
-
 
 def status_of(pid, key):
     with open(f"/proc/{pid}/status") as f:
@@ -102,7 +100,7 @@ def name_server(ctx):
     master.create_topic("Orders")
 
     def counted():
-        topics = remoting.java_json(namesrv.call(ALL_TOPICS).body.decode())["topicList"]
+        topics = remoting.java_json(namesrv.call(remoting.NAMESRV_TOPICS).body.decode())["topicList"]
         return "Orders" in topics and web.scrape().one("tenon_namesrv_topics") == len(topics)
 
     wait_for("the topics are counted", counted)
@@ -135,7 +133,7 @@ def silent_broker(ctx):
     )
     with web.server.start().client() as c:
         c.start(
-            REGISTER_BROKER,
+            remoting.REGISTER_BROKER,
             {"brokerName": "mute", "brokerAddr": "127.0.0.1:1", "clusterName": "c", "brokerId": 0, "haServerAddr": ""},
         )
         wait_for("it is dropped", lambda: web.scrape().one("tenon_namesrv_expired_brokers_total") == 1)

@@ -32,7 +32,6 @@ from tests.harness.web import (
 )
 
 CONFIGS = os.path.join(cluster.ROOT, "configs")
-END_TRANSACTION, DELETE_GROUP, DELETE_TOPIC = 37, 207, 215
 
 
 def refused(response, status, words=""):
@@ -62,7 +61,7 @@ def metrics(ctx):
         for half, outcome in zip(halves, (8, 8, 12)):
             done(
                 c.call(
-                    END_TRANSACTION,
+                    remoting.END_TRANSACTION,
                     {
                         "producerGroup": "p",
                         "tranStateTableOffset": half.ext["queueOffset"],
@@ -133,7 +132,7 @@ def metrics(ctx):
         == 1
     )
 
-    done(web.broker.call(DELETE_TOPIC, {"topic": "Orders"}))
+    done(web.broker.call(remoting.DELETE_TOPIC, {"topic": "Orders"}))
     assert 'topic="Orders"' not in web.scrape().text
 
 
@@ -176,7 +175,7 @@ def no_false_lag(ctx):
             done(c.pull("Orders", 0, 0, 1, group=group))
             commit(c, group, "Orders", 0, 1)
         assert lagging() == {"Stopped", "Deleted", "Broadcasts"}
-        done(c.call(DELETE_GROUP, {"groupName": "Deleted"}))
+        done(c.call(remoting.DELETE_GROUP, {"groupName": "Deleted"}))
         join(c, "a", "Broadcasts", "Orders", model="BROADCASTING")
         assert lagging() == {"Stopped"}
         assert [g["name"] for g in web.api("groups")["groups"] if g["lag"]] == ["Stopped"]

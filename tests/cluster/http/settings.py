@@ -7,9 +7,9 @@ from pathlib import Path
 from tests import harness
 from tests.harness import Broker, NameServer, case, cluster
 from tests.harness.pair import node
+from tests.harness.remoting import PLUGIN_STATUS, UPDATE_CONFIG
 from tests.harness.web import ADMIN, PEER, READER, Web, done, serve
 
-PLUGIN_STATUS, UPDATE_CONFIG = 9007, 25
 # As configured, and as shown.
 TEXTS = {
     "https://me:SECRET@db.example:5432": "https://(hidden)@db.example:5432",

@@ -10,24 +10,21 @@ import sys
 import uuid
 
 from tests import harness
-from tests.harness import (
-    HANG,
-    Broker,
-    NameServer,
-    allocators,
-    case,
-    cluster,
-    guarded,
-    popping,
-    remoting,
-    tool,
-    wait_for,
-)
+from tests.harness import HANG, Broker, NameServer, allocators, case, cluster, guarded, popping, tool, wait_for
 from tests.harness.findings import ever_found, wait_ended, wait_found
 from tests.harness.pair import TOPIC, Pair, fails, in_both_modes, succeeds
 from tests.harness.raft_group import CALM, Group
+from tests.harness.remoting import (
+    ALL_OFFSETS,
+    ASSIGNMENT,
+    DELETE_GROUP,
+    GET_GROUP,
+    MAX_OFFSET,
+    SET_MODE,
+    UPDATE_GROUP,
+    UPDATE_OFFSET,
+)
 
-ALL_OFFSETS, UPDATE_GROUP, DELETE_GROUP, GET_GROUP = 43, 200, 207, 352
 SHORT_HOLD = {"forwarding": {"hold_ms": 300}}
 
 
@@ -244,10 +241,10 @@ def assigns_alone(ctx, namesrv, replica, others):
             guarded.done(at_master.send(TOPIC, f"kept-{queue}".encode(), queue))
             offset = {"consumerGroup": "g", "topic": TOPIC, "queueId": queue, "commitOffset": 0}
             popping.join(at_master, "g", "m")
-            guarded.done(at_master.call(remoting.UPDATE_OFFSET, offset))
+            guarded.done(at_master.call(UPDATE_OFFSET, offset))
         wait_for("the master's assignment", lambda: popping.assignment(c, "g", TOPIC, "m"))
         wait_for("the replica has the offsets", lambda: offset_count(replica) == 4)
-        wait_for("the replica has the messages", lambda: c.offset(remoting.MAX_OFFSET, TOPIC, 3) == 1)
+        wait_for("the replica has the messages", lambda: c.offset(MAX_OFFSET, TOPIC, 3) == 1)
     for node in others:
         node.kill()
     with replica.client() as c:
@@ -305,9 +302,7 @@ def stored_modes(ctx):
             1,
         ]
         assert {
-            c.call(code, None, body).code
-            for code in (popping.ASSIGNMENT, popping.SET_MODE)
-            for body in (b"", b"[", b'{"topic":"T"}')
+            c.call(code, None, body).code for code in (ASSIGNMENT, SET_MODE) for body in (b"", b"[", b'{"topic":"T"}')
         } == {1}
 
 
@@ -362,7 +357,7 @@ def without(ctx):
     namesrv = NameServer(ctx).start()
     broker = Broker(ctx, namesrv, config={"plugins": {"without": ["tenon.feature.pop"]}}).start()
     broker.create_topic("T")
-    assert broker.call(popping.ASSIGNMENT).code == 3
+    assert broker.call(ASSIGNMENT).code == 3
     fails(tool("consume", "--namesrv", namesrv.address, "--pop", "-t", "T"), "no POP consumption")
     for advice in ("POP consumption is not supported without tenon.feature.pop", "setClientRebalance(true)"):
         broker.wait_logged(advice)
@@ -408,9 +403,7 @@ def access(ctx):
     ):
         guarded.refused(popping.set_mode(app, "billing", "Orders"))
         guarded.done(popping.set_mode(admin, "billing", "Orders"))
-        guarded.refused(
-            other.call(popping.ASSIGNMENT, None, b'{"consumerGroup":"billing","topic":"Orders","clientId":"m"}')
-        )
+        guarded.refused(other.call(ASSIGNMENT, None, b'{"consumerGroup":"billing","topic":"Orders","clientId":"m"}'))
         popping.join(app, "billing", "m")
         assert wait_for("a route", lambda: popping.assignment(app, "billing", "Orders", "m")) == [
             ("broker-a", -1, "POP")

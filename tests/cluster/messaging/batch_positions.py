@@ -17,7 +17,7 @@ from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
 from tests.harness.pair import SEGMENT, TOPIC, Pair, route_of, succeeds
 from tests.harness.pop_client import Consumer, put_group
 
-SEND_BACK, COUNT, NAMED = 36, 3000, (5, 2500, 2501, 2999)
+COUNT, NAMED = 3000, (5, 2500, 2501, 2999)
 DEDUP = {"feature": [{"plugin": "tenon.feature.dedup", "options": {"window": "1h"}}]}
 
 
@@ -40,7 +40,7 @@ def pull_whole(c, offset):
 
 def send_back(c, position, topic=TOPIC, message_id="", group="billing"):
     fields = {"offset": position, "group": group, "delayLevel": -1, "originTopic": topic, "originMsgId": message_id}
-    return c.call(SEND_BACK, fields)
+    return c.call(remoting.SEND_BACK, fields)
 
 
 def dead_letter(c, *args):

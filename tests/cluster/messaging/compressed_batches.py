@@ -20,11 +20,12 @@ from tests.harness.findings import wait_found
 from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
 from tests.harness.pair import TOPIC, FakeMaster, FakeSlave, Pair, refuses_to_start, succeeds
 from tests.harness.raft_group import STEADY, Group
+from tests.harness.remoting import DELETE_TOPIC, MAX_OFFSET, PULL, SEND_BATCH, UPDATE_TOPIC
 from tests.harness.servers import FULL
 
 PACKED = dict(topic_fields(TOPIC, 1), attributes=packed.ATTRIBUTES)
 INDEX = ("--index-slots", "1000", "--index-items", "20000")
-BUSY, ILLEGAL, DELETE_TOPIC = 2, 13, 215
+BUSY, ILLEGAL = 2, 13
 LACK = "does not support batch.compression"
 
 
@@ -45,9 +46,7 @@ def stored(c, offset):
     """The record as it is in the log."""
     fields = {"consumerGroup": "TOOLS_CONSUMER", "topic": TOPIC, "queueId": 0, "queueOffset": offset, "maxMsgNums": 1}
     fields |= {"sysFlag": 4, "commitOffset": 0, "suspendTimeoutMillis": 0, "subscription": "*", "subVersion": 0}
-    return wait_for(
-        "the record", lambda: remoting.records(c.call(remoting.PULL, fields | {"innerBatch": "true"}).body)
-    )[0]
+    return wait_for("the record", lambda: remoting.records(c.call(PULL, fields | {"innerBatch": "true"}).body))[0]
 
 
 def bench(namesrv, codec, *options):
@@ -59,7 +58,7 @@ def bench(namesrv, codec, *options):
 
 def stored_flags(c):
     found, offset = set(), 0
-    wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, TOPIC, 0) >= 2000)
+    wait_for("the dispatch", lambda: c.offset(MAX_OFFSET, TOPIC, 0) >= 2000)
     while offset < 2000:
         record = stored(c, offset)
         found, offset = found | {record.sys_flag}, offset + int(record.props.get("INNER_NUM", 1))
@@ -85,9 +84,7 @@ def plugin_of_tests(name):
 
 def set_packed(master, topic=TOPIC):
     """The master may not have found its replicas yet."""
-    wait_for(
-        "the attribute", lambda: master.call(remoting.UPDATE_TOPIC, PACKED | {"topic": topic}).code == 0, every=0.3
-    )
+    wait_for("the attribute", lambda: master.call(UPDATE_TOPIC, PACKED | {"topic": topic}).code == 0, every=0.3)
 
 
 def ids_in(node):
@@ -101,9 +98,9 @@ def attribute(ctx):
     broker = Broker(ctx, None).start()
     assert (
         "needs queue.type=BatchCQ"
-        in broker.call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+batch.compression=true"}).remark
+        in broker.call(UPDATE_TOPIC, PACKED | {"attributes": "+batch.compression=true"}).remark
     )
-    done(broker.call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ,+batch.compression=false"}))
+    done(broker.call(UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ,+batch.compression=false"}))
     broker.create_topic("Ordinary", 1)
     with broker.client() as c:
         for topic in (TOPIC, "Ordinary"):
@@ -111,22 +108,22 @@ def attribute(ctx):
             records = wait_for("the dispatch", lambda topic=topic: c.read_queue(topic, 0))
             assert "batchCodecs" not in answer.ext and [r.physical for r in records] == packed.positions(answer, 3)
         assert stored(c, 0).body == entries(range(3)) and "INNER_FORMAT" not in stored(c, 0).props
-        done(c.call(remoting.UPDATE_TOPIC, PACKED))
+        done(c.call(UPDATE_TOPIC, PACKED))
         plain, short = done(send(c, entries(range(3, 6)), None)), done(send(c, entries(range(6, 9))))
         assert plain.ext["batchCodecs"] == short.ext["batchCodecs"] == "lz4 zstd"
         assert (plain.ext["msgId"].count(","), short.ext["msgId"].count(",")) == (2, 0)
         for change in ("-batch.compression", "+batch.compression=false"):
-            assert "cannot be changed" in c.call(remoting.UPDATE_TOPIC, PACKED | {"attributes": change}).remark
+            assert "cannot be changed" in c.call(UPDATE_TOPIC, PACKED | {"attributes": change}).remark
     memory = Broker(ctx, None)
     memory.config["storage"] = {"plugin": "tenon.store.memory"}
-    assert "does not support compressed batches" in memory.start().call(remoting.UPDATE_TOPIC, PACKED).remark
+    assert "does not support compressed batches" in memory.start().call(UPDATE_TOPIC, PACKED).remark
 
 
 @case("bad-batches")
 def bad_batches(ctx):
     """None reaches the log, and each gets its reason."""
     broker, good = Broker(ctx, None).start(), entries(range(2000))
-    done(broker.call(remoting.UPDATE_TOPIC, PACKED))
+    done(broker.call(UPDATE_TOPIC, PACKED))
     end, zstd = broker.end(), packed.zstd(good[:60_000])
 
     def stating(size):
@@ -162,7 +159,7 @@ def bad_batches(ctx):
 def padded_frame(ctx):
     """Limits and quotas count the entries, so a frame that is larger is not stored."""
     broker, plain = Broker(ctx, None).start(), entries(range(2))
-    done(broker.call(remoting.UPDATE_TOPIC, PACKED))
+    done(broker.call(UPDATE_TOPIC, PACKED))
     empty_block, last_block = bytes(3), (len(plain) << 3 | 1).to_bytes(3, "little") + plain
     frame = b"\x28\xb5\x2f\xfd\x20" + bytes([len(plain)]) + empty_block * 30_000 + last_block
     with broker.client() as c:
@@ -175,7 +172,7 @@ def arrivals(ctx):
     """A packed batch makes one, on a replica too, and that wakes a pull with a filter. Duplicate suppression needs one
     for each message, and so does a batch of another topic."""
     both = Pair(ctx, "async", {"feature": [plugin_of_tests("arrivals") | {"options": {"topic": TOPIC}}]})
-    done(both.master.call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
+    done(both.master.call(UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
     both.join()
 
     def check(numbers, *expected):
@@ -183,7 +180,7 @@ def arrivals(ctx):
         with both.master.client() as c:
             fields = {"consumerGroup": "G", "topic": TOPIC, "queueId": 0, "queueOffset": numbers[0], "maxMsgNums": 9}
             fields |= {"sysFlag": 6, "commitOffset": 0, "suspendTimeoutMillis": 3_000_000, "subVersion": 0}
-            waiting = c.start(remoting.PULL, fields | {"subscription": "B"})
+            waiting = c.start(PULL, fields | {"subscription": "B"})
             done(send(c, entries(numbers[:1]) + entries(numbers[1:2], TAGS="B") + entries(numbers[2:])))
             assert [r.offset for r in remoting.records(c.wait(waiting).body)] == [numbers[1]]
         for node, begin in begins.items():
@@ -205,17 +202,15 @@ def arrivals(ctx):
 def several(ctx):
     """They are inflated into the same memory before any is stored."""
     broker = Broker(ctx, None).start()
-    done(broker.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC, 1)))
+    done(broker.call(UPDATE_TOPIC, topic_fields(TOPIC, 1)))
     with broker.client() as c:
         done(c.send(TOPIC, b"ordinary queues have the tag of each message", 0))
-        done(c.call(remoting.UPDATE_TOPIC, PACKED))
+        done(c.call(UPDATE_TOPIC, PACKED))
         header = c.send_header(TOPIC, 0, batch=True) | {"z": "lz4"}
         bodies = [packed.lz4(entries(range(3 * n, 3 * n + 3), TAGS=tag)) for n, tag in enumerate("ABC")]
-        c.socket.sendall(
-            b"".join(remoting.frame(remoting.SEND_BATCH, header, body, 100 + n) for n, body in enumerate(bodies))
-        )
+        c.socket.sendall(b"".join(remoting.frame(SEND_BATCH, header, body, 100 + n) for n, body in enumerate(bodies)))
         assert [c.wait(100 + n).code for n in range(3)] == [0] * 3
-        wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, TOPIC, 0) == 10)
+        wait_for("the dispatch", lambda: c.offset(MAX_OFFSET, TOPIC, 0) == 10)
         assert [r.props["UNIQ_KEY"] for r in remoting.records(c.pull(TOPIC, 0, 0, expression="A").body)] == [
             *map(id_of, range(3))
         ]
@@ -267,7 +262,7 @@ def access_control(ctx):
     """It sees each message, a stranger's batch is not inflated, and the SDK signs what it compresses."""
     namesrv = NameServer(ctx).start()
     broker = guarded.Broker(ctx, config={"broker": {"namesrv": [namesrv.address]}}).start()
-    done(broker.ask(ADMIN, remoting.UPDATE_TOPIC, PACKED))
+    done(broker.ask(ADMIN, UPDATE_TOPIC, PACKED))
     wait_routed(namesrv)
     bench(namesrv, "zstd", "--access-key", ADMIN[0], "--secret-key", ADMIN[1])
     with broker.caller(ADMIN) as c:
@@ -290,7 +285,7 @@ def quotas(ctx, plugin):
     broker = Broker(ctx, None, config={"interceptor": [plugin | {"options": {"limits": limits}}]}).start()
     with broker.client() as c:
         for topic in ("Counted", "Weighed"):
-            done(c.call(remoting.UPDATE_TOPIC, PACKED | {"topic": topic}))
+            done(c.call(UPDATE_TOPIC, PACKED | {"topic": topic}))
             done(send(c, guarded.batch(*[{}] * 5000), topic=topic))  # some 40 bytes, and a debt of many minutes
             time.sleep(2)  # would pay for the frame
             assert c.send(topic, b"x").code == BUSY, topic
@@ -306,7 +301,7 @@ case("quotas-of-1.2.0", full=True)(
 def through_a_follower(ctx):
     """It passes the batch on as it has come, and every node serves the messages."""
     group = Group(ctx).form()
-    group.call(remoting.UPDATE_TOPIC, PACKED)
+    group.call(UPDATE_TOPIC, PACKED)
     with group[group.followers()[0]].client() as c:
         wait_for("the batch is taken", lambda: send(c, entries(range(40))).code == 0)
     for i in group.running():
@@ -320,10 +315,10 @@ def older_wrapper(ctx):
     """One that does not declare its support never meets such a batch."""
     wrapper = plugin_of_tests("blocking")
     broker = Broker(ctx, None, config={"storage_wrapper": [wrapper]}).start()
-    assert "or a wrapper of it" in broker.call(remoting.UPDATE_TOPIC, PACKED).remark
+    assert "or a wrapper of it" in broker.call(UPDATE_TOPIC, PACKED).remark
     assert "batch.compression" not in broker.runtime()["capabilities"]
     later = Broker(ctx, None).start()
-    done(later.call(remoting.UPDATE_TOPIC, PACKED))
+    done(later.call(UPDATE_TOPIC, PACKED))
     later.stop()
     later.config["storage_wrapper"] = [wrapper]
     refuses_to_start(later, f"topic {TOPIC} has batch.compression", "a wrapper of it")
@@ -332,7 +327,7 @@ def older_wrapper(ctx):
 @case("feature-of-1.2.0", full=True)
 def older_feature(ctx):
     dedup = {"path": str(release_1_2().parent / "plugins/tenon.feature.dedup.tenon.so")}
-    answer = Broker(ctx, None, config={"feature": [dedup]}).start().call(remoting.UPDATE_TOPIC, PACKED)
+    answer = Broker(ctx, None, config={"feature": [dedup]}).start().call(UPDATE_TOPIC, PACKED)
     assert "tenon.feature.dedup is built for a plug-in ABI before 1.5" in answer.remark, answer
 
 
@@ -343,7 +338,7 @@ def beside_release(ctx):
     pair = Pair(ctx, "async")
     run_release_1_2(pair.slave)
     pair.join()
-    wait_for("the survey", lambda: LACK in pair.master.call(remoting.UPDATE_TOPIC, PACKED).remark)
+    wait_for("the survey", lambda: LACK in pair.master.call(UPDATE_TOPIC, PACKED).remark)
     assert not in_force(pair.master)
     pair.slave.stop()
     del pair.slave.argv
@@ -375,11 +370,11 @@ def no_way_back(ctx):
 
     with broker.client() as c:
         for n in range(260):
-            done(c.call(remoting.UPDATE_TOPIC, topic_fields(f"T{n}", 1)))
+            done(c.call(UPDATE_TOPIC, topic_fields(f"T{n}", 1)))
         assert not bars()
-        done(c.call(remoting.UPDATE_TOPIC, PACKED))
+        done(c.call(UPDATE_TOPIC, PACKED))
         assert bars()
-        done(c.call(remoting.UPDATE_TOPIC, topic_fields("Later", 1)))
+        done(c.call(UPDATE_TOPIC, topic_fields("Later", 1)))
     for end in (Broker.kill, Broker.stop):
         end(broker)
         assert bars() and "Later" in broker.start().topics() and in_force(broker)
@@ -399,7 +394,7 @@ def make_fit(node):
 def returns_unfit(master, late, make_unfit, *finding):
     """A replica has the topic, is away while it gets the attribute, and returns unable to read it. It gets none of the
     batches, so its consumers skip none, and the master names it."""
-    done(master.call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
+    done(master.call(UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
     set_packed(master, "Earlier")  # the master remembers what each node has said
     wait_for("the topic", lambda: "Earlier" in late.topics())
     done(master.call(DELETE_TOPIC, {"topic": "Earlier"}))
@@ -475,7 +470,7 @@ def who_gets_the_log(ctx):
         done(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
         wait_for("it is served again", lambda: gets_log(ctx, pair.master))
     invalid = PACKED | {"attributes": "+batch.compression=true"}
-    wait_for("the refusal", lambda: "needs queue.type" in pair.master.call(remoting.UPDATE_TOPIC, invalid).remark)
+    wait_for("the refusal", lambda: "needs queue.type" in pair.master.call(UPDATE_TOPIC, invalid).remark)
     wait_for("a refused attribute keeps nobody out", lambda: gets_log(ctx, pair.master))
 
 
@@ -563,7 +558,7 @@ case("fail-over/pair-without-topic")(lambda ctx: promoted_without_attribute(ctx,
 def replica_with_earlier_topic(ctx):
     """It is stopped. Its topic was deleted and created again, and its log has a batch of the new one."""
     pair = Pair(ctx, "async")
-    done(pair.master.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC) | {"attributes": "+queue.type=SimpleCQ"}))
+    done(pair.master.call(UPDATE_TOPIC, topic_fields(TOPIC) | {"attributes": "+queue.type=SimpleCQ"}))
     pair.fill(20)
     pair.join().slave.stop()
     restore_topics = save_topics(pair.slave)
@@ -604,7 +599,7 @@ def elected_without_attribute(ctx, make_unfit):
     late.stop()
     group.isolate(leader, outgoing=False)
     with master.client() as admin, master.client() as c:
-        admin.socket.sendall(remoting.frame(remoting.UPDATE_TOPIC, PACKED, b"", 100))
+        admin.socket.sendall(remoting.frame(UPDATE_TOPIC, PACKED, b"", 100))
         wait_for("the attribute", lambda: in_force(master))
         send(c, entries(range(10)))
     wait_for("the successor has the batch", lambda: successor.end() > before)
@@ -627,7 +622,7 @@ case("fail-over/raft-with-1.2.0", full=True)(lambda ctx: elected_without_attribu
 def copied_for_release(ctx, end):
     """That release gives each compressed batch of a copied log one entry, however far from the queue's end."""
     pair = Pair(ctx, "async")
-    done(pair.master.call(remoting.UPDATE_TOPIC, PACKED))
+    done(pair.master.call(UPDATE_TOPIC, PACKED))
     with pair.master.client() as c:
         for n, codec in enumerate(("lz4", "none", "zstd")):
             done(send(c, entries(range(10 * n, 10 * n + 10)), codec))
@@ -657,7 +652,7 @@ def to_release(ctx):
     namesrv = NameServer(ctx).start()
     broker = Broker(ctx, namesrv)
     run_release_1_2(broker)
-    done(broker.start().call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
+    done(broker.start().call(UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
     wait_routed(namesrv)
     with broker.client() as c:
         assert [send(c, entries(range(9)), codec).code for codec in ("lz4", "zstd")] == [1, 1] and broker.end() == 0

@@ -18,9 +18,7 @@ from tests.harness.proxy import Proxy
 from tests.harness.raft_group import Group
 from tests.harness.web import Scrape, Web
 
-END_TRANSACTION = 37
 KINDS = ("plain", "batch", "delayed", "scheduled", "half")
-PRODUCER_CONNECTIONS = 204
 DEDUP = {
     "feature": [{"plugin": "tenon.feature.dedup", "options": {"window": "1h", "keys_max": 200_000}}],
     "send": {"message_delay_level": "1s"},
@@ -70,7 +68,7 @@ def place(response):
 
 def commit(client, n, where):
     return client.call(
-        END_TRANSACTION,
+        remoting.END_TRANSACTION,
         {
             "producerGroup": "raw-producer",
             "tranStateTableOffset": where[1],
@@ -267,7 +265,7 @@ def java_retries(ctx):
     def has_heartbeat(broker):
         """It sends one on a new connection. If that finds the connection broken, it makes another, and the send is
         never woken."""
-        return broker.call(PRODUCER_CONNECTIONS, {"producerGroup": "Writers"}).code == 0
+        return broker.call(remoting.PRODUCER_CONNECTIONS, {"producerGroup": "Writers"}).code == 0
 
     lose_the_response(ctx, produce, has_heartbeat)
 

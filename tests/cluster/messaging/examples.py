@@ -18,8 +18,8 @@ SEND_BACK_AFTER = {"send": {"message_delay_level": "1s 2s 3s"}}
 CHECK_BACKS = {"txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s", "max_checks": 1000}}}
 EARLY_CHECK_BACKS = merged(CHECK_BACKS, {"txn_check": {"options": {"timeout": "1s"}}})
 RECALL = {"timer": {"recall_message": True}}
-HALVES, LIST_DELAYED, TRANSACTION_STATE = "RMQ_SYS_TRANS_HALF_TOPIC", 9046, 9044
-END, ROLLBACK, WRITE_ONLY = 37, 12, 2
+HALVES = "RMQ_SYS_TRANS_HALF_TOPIC"
+ROLLBACK, WRITE_ONLY = 12, 2
 
 
 class Example:
@@ -197,7 +197,7 @@ def delay(ctx):
     leader = leader_of_whole(group)
     Example(ctx, group.namesrv, "delay").wait_printed("the reminders are set").kill()
     wait_for("the reminders", lambda: sorted(texts(stored(leader, "Reminders"))) == ["soon", "soon", "then", "then"])
-    wait_for("none waits", lambda: not json.loads(ok(leader.call(LIST_DELAYED)).body)["entries"])
+    wait_for("none waits", lambda: not json.loads(ok(leader.call(remoting.LIST_DELAYED)).body)["entries"])
 
 
 @case("request-without-a-reply", full=True)
@@ -287,7 +287,7 @@ def transact_restart(ctx):
 
         def settled():
             Example(ctx, namesrv, "transact", account=guarded.WIDE).succeeds()
-            return ok(c.call(TRANSACTION_STATE, {"offset": open_half.physical})).ext["pending"] == "false"
+            return ok(c.call(remoting.TRANSACTION_STATE, {"offset": open_half.physical})).ext["pending"] == "false"
 
         wait_for("a check-back settles it", settled)
         assert open_half.props["UNIQ_KEY"] not in {r.props["UNIQ_KEY"] for r in c.read_queue("Payments", 0)}
@@ -315,7 +315,7 @@ def late_commit(ctx):
     running.process.send_signal(signal.SIGSTOP)
     (half,) = (r for r in stored(leader, HALVES, 1) if r.body == b"paid late")
     end = {"producerGroup": "payments", "tranStateTableOffset": half.offset, "commitLogOffset": half.physical}
-    ok(leader.call(END, {**end, "commitOrRollback": ROLLBACK, "msgId": half.props["UNIQ_KEY"]}))
+    ok(leader.call(remoting.END_TRANSACTION, {**end, "commitOrRollback": ROLLBACK, "msgId": half.props["UNIQ_KEY"]}))
     leader.kill()
     group.wait_routed()
     running.process.send_signal(signal.SIGCONT)

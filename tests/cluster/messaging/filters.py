@@ -37,8 +37,9 @@ from tests.harness.findings import findings, wait_ended, wait_found
 from tests.harness.guarded import done
 from tests.harness.pair import TOPIC, Pair, fails, succeeds, wait_tables
 from tests.harness.raft_group import Group
+from tests.harness.remoting import ALL_GROUPS, CHECK_CLIENT, HEARTBEAT, PULL, UPDATE_OFFSET, UPDATE_TOPIC
 
-CHECK_CLIENT, BAD_EXPRESSION, NO_EXPRESSION, ALL_GROUPS = 46, 23, 27, 201
+BAD_EXPRESSION, NO_EXPRESSION = 23, 27
 DEFAULT_FILTERS = {"topics": {"property_filter": True}}
 ORDERS = [order(n) for n in range(8)]
 
@@ -62,7 +63,7 @@ def subscription(sql, version=1):
 
 def subscribe(c, group, sql, version=1):
     consumer = {"groupName": group, "subscriptionDataSet": [subscription(sql, version)]}
-    done(c.call(remoting.HEARTBEAT, None, json.dumps({"clientID": "one", "consumerDataSet": [consumer]}).encode()))
+    done(c.call(HEARTBEAT, None, json.dumps({"clientID": "one", "consumerDataSet": [consumer]}).encode()))
 
 
 def popped(c, group, sql, count):
@@ -139,7 +140,7 @@ def unread_text(ctx):
 def every_protocol(ctx):
     """Pull, POP and gRPC get the same of plain, compressed and batched messages. Other groups keep SQL92."""
     broker = grpc_site.lone(ctx, config())
-    done(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(TOPIC, 1), attributes=packed.ATTRIBUTES)))
+    done(broker.call(UPDATE_TOPIC, dict(topic_fields(TOPIC, 1), attributes=packed.ATTRIBUTES)))
     grpc_site.topic(broker, TOPIC, queues=1)
     orders = [order(n) for n in range(208)]
     send(broker, orders[:4], region="north")
@@ -158,7 +159,7 @@ def every_protocol(ctx):
         assert pulled(c, "other", TOPIC, "region = 'north'") == orders[:4]
         assert pulled(c, "pulls", TOPIC, "region = 'north'") == []
         assert [r.body for r in remoting.records(c.pull(TOPIC, 0, 0, 4, group="pulls").body)] == orders[:4]
-        done(c.call(remoting.UPDATE_OFFSET, {"consumerGroup": "grpc", "topic": TOPIC, "queueId": 0, "commitOffset": 0}))
+        done(c.call(UPDATE_OFFSET, {"consumerGroup": "grpc", "topic": TOPIC, "queueId": 0, "commitOffset": 0}))
     grpc, by_sql = grpc_site.connect(ctx, broker), {3: {1: 2, 2: LARGE_IN_THE_EAST}}
     got = [m for _ in range(2) for m in grpc.receive_all(TOPIC, "grpc", 25, more=by_sql)]
     assert [m(4) for m in got] == orders[:200:4]
@@ -192,7 +193,7 @@ def large_bodies(ctx):
     done(set_type(broker, "g"))
     send(broker, [order(1, 1 << 20)] * 6 + [order(0)])
     with broker.client() as c:
-        assert c.call(remoting.PULL, pull_fields("g", TOPIC, 0, LARGE_IN_THE_EAST)).ext["nextBeginOffset"] == "4"
+        assert c.call(PULL, pull_fields("g", TOPIC, 0, LARGE_IN_THE_EAST)).ext["nextBeginOffset"] == "4"
         assert pulled(c, "g", TOPIC, LARGE_IN_THE_EAST) == [order(0)]
 
 
@@ -204,8 +205,8 @@ def attribute_changes(ctx):
     with broker.client() as c:
         subscribe(c, "paths", LARGE_IN_THE_EAST)
         subscribe(c, "g", "region = 'east'")
-        parked = c.start(remoting.PULL, pull_fields("g", TOPIC, wait_ms=600_000))
-        assert c.call(remoting.PULL, pull_fields("paths", TOPIC)).code == NO_EXPRESSION
+        parked = c.start(PULL, pull_fields("g", TOPIC, wait_ms=600_000))
+        assert c.call(PULL, pull_fields("paths", TOPIC)).code == NO_EXPRESSION
         for group in ("g", "paths"):
             done(set_type(broker, group))
         send(broker, ORDERS)
@@ -243,8 +244,8 @@ def replica_without(ctx):
     sql = "region = 'east'"
     with replica.client() as c:
         subscribe(c, "g", sql)
-        assert c.call(remoting.PULL, pull_fields("g", TOPIC)).code == NO_EXPRESSION
-        assert c.call(remoting.PULL, pull_fields("g", TOPIC, 0, sql)).code == BAD_EXPRESSION
+        assert c.call(PULL, pull_fields("g", TOPIC)).code == NO_EXPRESSION
+        assert c.call(PULL, pull_fields("g", TOPIC, 0, sql)).code == BAD_EXPRESSION
         succeeds(reload(replica, SQL, JSON))
         assert pulled(c, "g", TOPIC) == ORDERS[::2]
     wait_ended(replica, "filter_missing")
@@ -269,7 +270,7 @@ def new_broker_group(ctx):
         with broker.client() as c:
             if broker is third:
                 wait_found(third, "filter_missing", "group g")
-                assert c.call(remoting.PULL, pull_fields("g", TOPIC, 0, sql)).code == BAD_EXPRESSION
+                assert c.call(PULL, pull_fields("g", TOPIC, 0, sql)).code == BAD_EXPRESSION
                 succeeds(reload(third, SQL, JSON))
             assert pulled(c, "g", TOPIC, sql) == ORDERS[::2]
 

@@ -17,7 +17,7 @@ from tests.harness.pair import TOPIC, Pair, lose_tail, succeeds
 from tests.harness.pop_client import Consumer, put_group
 from tests.harness.raft_group import Group
 
-SEND_BACK, DELETE_TOPIC, LOCATE, INNER_BATCH = 36, 215, 9041, 0x80
+INNER_BATCH = 0x80
 TAG, KEYS, ID = 1, 2, 3  # among the system properties of gRPC
 BATCH_CQ = dict(topic_fields(TOPIC, 1), attributes="+queue.type=BatchCQ")
 PACKED = dict(BATCH_CQ, attributes=packed.ATTRIBUTES)
@@ -226,12 +226,12 @@ def lookups(ctx, prepare, _):
         assert c.view(positions[399] + 1)[0] == 1 and c.view(positions[403] + 1)[0] == 1
         check(c.query(TOPIC, "ten40")[1], range(400, 410), positions)
         check(c.query(TOPIC, "ten40", count=4)[1], range(406, 410), positions)
-        located = done(c.call(LOCATE, {"key": "key123", "topic": TOPIC})).body.decode()
+        located = done(c.call(remoting.LOCATE, {"key": "key123", "topic": TOPIC})).body.decode()
         assert f'"offset":123,"phys":{positions[123]}' in located and located.count('"phys"') == 1, located
 
         done(
             c.call(
-                SEND_BACK,
+                remoting.SEND_BACK,
                 {
                     "offset": positions[123],
                     "group": "G",
@@ -478,7 +478,7 @@ def raft(ctx, codec):
     if codec:  # the leader remembers what each node has said
         group.call(remoting.UPDATE_TOPIC, dict(PACKED, topic="Earlier"))
     group[away].kill()
-    group.call(DELETE_TOPIC, {"topic": TOPIC})
+    group.call(remoting.DELETE_TOPIC, {"topic": TOPIC})
     group.call(remoting.UPDATE_TOPIC, PACKED if codec else BATCH_CQ)
 
     def send_to_leader(numbers):

@@ -9,18 +9,14 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, admin_tool, case, free_port, guarded, tool, wait_for
+from tests.harness import Broker, NameServer, admin_tool, case, free_port, guarded, remoting, tool, wait_for
 from tests.harness import grpc_wire as wire
 from tests.harness.browser import Browser
 from tests.harness.lite_client import (
-    DELETE,
-    LIST,
     NAME,
     NO_PLACE,
     NO_QUOTA,
     PARENT,
-    RESET,
-    UNSUBSCRIBED,
     Subscriber,
     ask,
     delete,
@@ -43,7 +39,7 @@ from tests.harness.pair import (
     route_of,
     succeeds,
 )
-from tests.harness.pop_client import ACK, INVALID, POLL, STALE, Consumer, lone_broker, numbers, ok, send
+from tests.harness.pop_client import INVALID, POLL, STALE, Consumer, lone_broker, numbers, ok, send
 from tests.harness.proxy import Proxy
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.web import Web, join
@@ -62,7 +58,7 @@ def wait_left(broker, *names):
 
 def lag(broker, group="G"):
     """As mqadmin consumerProgress adds it up."""
-    text = ok(broker.call(208, {"consumerGroup": group})).body.decode()
+    text = ok(broker.call(remoting.CONSUME_STATS, {"consumerGroup": group})).body.decode()
     return sum(int(end) - int(at) for end, at in re.findall(r'"brokerOffset":(\d+),"consumerOffset":(\d+)', text))
 
 
@@ -122,21 +118,21 @@ def deletion(ctx):
         if kill:
             broker.kill()
             broker.start()
-        assert stored(broker, "a") == [5, 6, 7, 8] and Subscriber(broker).by_handle(ACK, held[0]).code == STALE
+        assert stored(broker, "a") == [5, 6, 7, 8] and Subscriber(broker).by_handle(remoting.ACK, held[0]).code == STALE
         for group in ("G", "Done"):
             Subscriber(broker, "a", group).gets(5, 6, 7, 8)
-        ok(broker.call(215, {"topic": PARENT}))
+        ok(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
         if kill:
             broker.kill()
             broker.start()
         put(put_parent(broker), "b", 9)
         Subscriber(broker, "ab", "New").gets(9)
         wait_left(broker, "b")
-        ok(broker.call(215, {"topic": PARENT}))
+        ok(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
         wait_left(broker)
         put_parent(broker)
     for fields in ({}, {"liteTopics": "a/b"}, {"liteTopics": "a", "topic": "T"}):
-        assert broker.call(DELETE, {"topic": PARENT, **fields}).code == INVALID
+        assert broker.call(remoting.DELETE_LITE, {"topic": PARENT, **fields}).code == INVALID
 
 
 @case("memory-store")
@@ -159,7 +155,7 @@ def send_while_freed(broker, count=300):
     names = [f"n{i:03}" for i in range(count)]
     with broker.client() as c:
         put_each(c, names)
-        ok(broker.call(215, {"topic": PARENT}))
+        ok(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
         put_parent(broker)
         wait_for("the first is freed", lambda: len(on_disk(broker)) < count, every=0)
         put_each(c, names[::-1], b"1")
@@ -210,7 +206,7 @@ def slave_and_folding(ctx):
     pair.settle()
     wait_for(
         "the slave is known to follow deletions",
-        lambda: master.call(DELETE, {"topic": PARENT, "liteTopics": "told"}).code == 0,
+        lambda: master.call(remoting.DELETE_LITE, {"topic": PARENT, "liteTopics": "told"}).code == 0,
     )
     wait_left(slave, "kept", "missed", "back")
     slave.stop()
@@ -257,9 +253,12 @@ def slave_not_told(ctx, restarted=False):
     pair.join()
     put(master, "a", 1, 2, 3)
     Subscriber(master, "a").gets(1, 2, 3)
-    wait_for("the slave has the offset", lambda: re.search(r'\$a@G":\{"?0"?:3', slave.call(43).body.decode()))
+    wait_for(
+        "the slave has the offset",
+        lambda: re.search(r'\$a@G":\{"?0"?:3', slave.call(remoting.ALL_OFFSETS).body.decode()),
+    )
     tables.partition()
-    wait_for("it is deleted", lambda: master.call(DELETE, {"topic": PARENT, "liteTopics": "a"}).code == 0)
+    wait_for("it is deleted", lambda: master.call(remoting.DELETE_LITE, {"topic": PARENT, "liteTopics": "a"}).code == 0)
     put(master, "a", 4, 5, 6, 7)
     master.kill()
     if restarted:
@@ -279,8 +278,8 @@ def inside_a_batch(ctx):
     """It would be acknowledged, and reach only the parent."""
     with lite_broker(ctx).client() as c:
         header = c.send_header(PARENT, 0, batch=True)
-        ok(c.call(320, header, guarded.batch({"a": "b"}, {"a": "b"})))
-        rejection = c.call(320, header, guarded.batch({"a": "b"}, {NAME: "a"}))
+        ok(c.call(remoting.SEND_BATCH, header, guarded.batch({"a": "b"}, {"a": "b"})))
+        rejection = c.call(remoting.SEND_BATCH, header, guarded.batch({"a": "b"}, {NAME: "a"}))
         assert rejection.code == 13 and "lite topic" in rejection.remark
 
 
@@ -353,7 +352,7 @@ def wildcard_and_exclusive(ctx):
         with broker.client() as member:
             join(member, "a", group, PARENT)
             ok(b.subscribe([group]))
-            told = next(frame for frame in iter(member.read, None) if frame.code == UNSUBSCRIBED)
+            told = next(frame for frame in iter(member.read, None) if frame.code == remoting.LITE_UNSUBSCRIBED)
             assert told.ext == {"clientId": "a", "consumerGroup": group, "liteTopic": group}
         ok(a.subscribe([group], "COMPLETE_ADD"))
         put(broker, group, 2)
@@ -386,13 +385,15 @@ def lag_and_reset(ctx):
     broker = lite_broker(ctx)
     c, since = five_of_ten_wait(broker)
     assert len(Consumer(broker, "Plain", PARENT).pop(1)) == 1 and lag(broker, "Plain") == 10
-    info = ask(broker, 200078, group="G", topK=1)
+    info = ask(broker, remoting.LITE_GROUP_INFO, group="G", topK=1)
     assert (info["totalLagCount"], [one["liteTopic"] for one in info["lagCountTopK"]]) == (5, ["b"]) and info[
         "earliestUnconsumedTimestamp"
     ] >= since
 
     def reset(timestamp, topic=PARENT, **fields):
-        return broker.call(222, {"group": "G", "topic": topic, "timestamp": timestamp, "isForce": "true", **fields})
+        return broker.call(
+            remoting.RESET_OFFSET, {"group": "G", "topic": topic, "timestamp": timestamp, "isForce": "true", **fields}
+        )
 
     ok(reset(-1, isForce="false"))
     assert lag(broker) == 5 and "name a lite topic" in reset(0, queueId=0, offset=1).remark
@@ -408,10 +409,12 @@ def lag_and_reset(ctx):
     Subscriber(broker, "a").gets(0, 1, 2, 4, 5)
     assert (
         "must be 0 to 5"
-        in broker.call(RESET, {"topic": PARENT, "consumerGroup": "G", "liteTopic": "a", "offset": 6}).remark
+        in broker.call(
+            remoting.RESET_LITE, {"topic": PARENT, "consumerGroup": "G", "liteTopic": "a", "offset": 6}
+        ).remark
     )
-    assert ok(broker.call(200079, {"group": "G"})).body == b""
-    assert ask(broker, LIST)["liteTopicCount"] == 3
+    assert ok(broker.call(remoting.LITE_DISPATCH, {"group": "G"})).body == b""
+    assert ask(broker, remoting.LIST_LITE)["liteTopicCount"] == 3
 
 
 def routed_broker(ctx):
@@ -521,7 +524,7 @@ def grpc_exclusive(ctx):
         wire.expect(a.call("SyncLiteSubscription", {2: {2: PARENT}, 3: {2: "G"}, 4: ["x"]}))
         put(broker, "x", 1)
         a.receive_all(PARENT, "G", 1, lease=True)
-        wait_for("it is a member", lambda: broker.call(203, {"consumerGroup": "G"}).code == 0)
+        wait_for("it is a member", lambda: broker.call(remoting.CONSUMER_CONNECTIONS, {"consumerGroup": "G"}).code == 0)
         assert lag(broker) == 1
         ok(Subscriber(broker).subscribe("x"))
         assert a.take(telemetry, 9)(1) == b"x"

@@ -8,12 +8,11 @@ from tests import harness
 from tests.harness import case, guarded, remoting, wait_for
 from tests.harness.lite_client import with_lite
 from tests.harness.pair import TOPIC, Pair, inject_faults
-from tests.harness.pop_client import NOTIFICATION, PEEK, POLL, POP, Consumer, lone_broker, ok, put_group, send, texts
+from tests.harness.pop_client import POLL, Consumer, lone_broker, ok, put_group, send, texts
 from tests.harness.raft_group import Group
 from tests.harness.servers import verdict
 
 DISPATCH = "INNER_MULTI_DISPATCH"
-ALL_OFFSETS, DELETE_GROUP, DELETE_TOPIC = 43, 207, 215
 ILLEGAL, NO_TOPIC, NOT_FOUND, NO_ROOM = 13, 17, 19, 2017
 CLIENT = "%LMQ%GID_a@@@d2"
 # (LMQ, group): offset. RocketMQ's key is the same for the last two.
@@ -39,7 +38,9 @@ def read(broker, lmq):
 
 def offset_keys(broker):
     return {
-        key for key in remoting.java_json(ok(broker.call(ALL_OFFSETS)).body.decode())["offsetTable"] if "%LMQ%" in key
+        key
+        for key in remoting.java_json(ok(broker.call(remoting.ALL_OFFSETS)).body.decode())["offsetTable"]
+        if "%LMQ%" in key
     }
 
 
@@ -77,8 +78,8 @@ def empty_reads(ctx):
         for lmq in (f"%LMQ%%p2p%d{session}%", f"%LMQ%%retry%d{session}%"):
             assert c.client.pull(lmq, 0, 0, group="G").code == NOT_FOUND
         assert c.pop(topic=lmq) == []
-        assert c.ask(code=PEEK, topic=lmq).code == NOT_FOUND
-        assert ok(c.ask(code=NOTIFICATION, topic=lmq)).ext["hasMsg"] == "false"
+        assert c.ask(code=remoting.PEEK, topic=lmq).code == NOT_FOUND
+        assert ok(c.ask(code=remoting.NOTIFICATION, topic=lmq)).ext["hasMsg"] == "false"
     assert offset_keys(broker) == set()
     fields = {"consumerGroup": "G", "topic": lmq, "queueId": 0, "queueOffset": 0, "maxMsgNums": 1, "sysFlag": 6}
     fields |= {"commitOffset": 0, "suspendTimeoutMillis": 3_600_000, "subscription": "*", "subVersion": 0}
@@ -107,7 +108,7 @@ def no_room(ctx):
             no_room_for_offsets = ",".join(["%LMQ%a"] * 4000)
             for kind in ({}, {"DELAY": 1}):
                 assert c.send("T", b"x", 0, {DISPATCH: no_room_for_offsets, **kind}).code == ILLEGAL
-        ok(broker.call(DELETE_TOPIC, {"topic": CLIENT}))
+        ok(broker.call(remoting.DELETE_TOPIC, {"topic": CLIENT}))
         put(broker, ["%LMQ%a", "%LMQ%c"], "2")
         assert [read(broker, name) for name in ("T", "%LMQ%a", CLIENT)] == [["1", "2"], ["1", "2"], []]
 
@@ -133,7 +134,7 @@ def lost_place(ctx):
     with broker.client() as c:
         for n in range(3):
             ok(c.send("T", b"%d" % n, 0, {DISPATCH: f"%LMQ%{n}", "TIMER_DELAY_SEC": 600 + 60 * n}))
-            ok(broker.call(DELETE_TOPIC, {"topic": f"%LMQ%{n}"}))
+            ok(broker.call(remoting.DELETE_TOPIC, {"topic": f"%LMQ%{n}"}))
     clock("hour-ahead")
     assert wait_for("one is set aside", lambda: read(broker, "TENON_UNDELIVERABLE")) == ["2"]
     assert [read(broker, f"%LMQ%{n}") for n in range(3)] == [["0"], ["1"], []]
@@ -148,8 +149,8 @@ def offsets(ctx):
     for_java = remoting.java_json(Path(broker.store, "config/lmqConsumerOffset.json").read_text())
     assert committed_pairs(broker.start()) == PAIRS, committed_pairs(broker)
     assert for_java["lmqOffsetTable"] == {f"{CLIENT}@{CLIENT}": 1, f"%LMQ%GID_a@{CLIENT}": 3}
-    ok(broker.call(DELETE_TOPIC, {"topic": "%LMQ%GID_a"}))
-    ok(broker.call(DELETE_GROUP, {"groupName": "G", "cleanOffset": "true"}))
+    ok(broker.call(remoting.DELETE_TOPIC, {"topic": "%LMQ%GID_a"}))
+    ok(broker.call(remoting.DELETE_GROUP, {"groupName": "G", "cleanOffset": "true"}))
     broker.kill()
     assert committed_pairs(broker.start()) == without("%LMQ%GID_a", "G")
 
@@ -170,7 +171,7 @@ def raft(ctx):
     group = Group(ctx, config=with_lite())
     group.form().transfer(1)
     commit_pairs(group[1], TOPIC)
-    group.call(DELETE_TOPIC, {"topic": "%LMQ%GID_a"})
+    group.call(remoting.DELETE_TOPIC, {"topic": "%LMQ%GID_a"})
     group.transfer(2)
     assert committed_pairs(group[2]) == without("%LMQ%GID_a"), committed_pairs(group[2])
     assert (read(group[2], "%LMQ%GID_a"), read(group[2], CLIENT)) == ([], list("12345"))
@@ -183,7 +184,7 @@ def pair(ctx):
     commit_pairs(two.master, TOPIC)
     wait_for("the replica has the offsets", lambda: len(offset_keys(two.slave)) == len(PAIRS))
     two.slave.stop()
-    ok(two.master.call(DELETE_TOPIC, {"topic": "%LMQ%GID_a"}))
+    ok(two.master.call(remoting.DELETE_TOPIC, {"topic": "%LMQ%GID_a"}))
     two.join()
     wait_for("it has the deletion", lambda: len(offset_keys(two.slave)) == 4 and not read(two.slave, "%LMQ%GID_a"))
     assert committed_pairs(two.slave) == without("%LMQ%GID_a")
@@ -204,7 +205,7 @@ def long_names(ctx):
         c = Consumer(broker, topic=name)
         assert texts(got := c.take(3)) == read(broker, name) == list("123")
         c.ack(*got)
-    ok(broker.call(DELETE_TOPIC, {"topic": names[-1]}))
+    ok(broker.call(remoting.DELETE_TOPIC, {"topic": names[-1]}))
     assert read(broker, names[-1]) == []
 
 
@@ -228,7 +229,7 @@ def pop(ctx):
     assert (again.body, again.reconsume, c.pop()) == (b"1", 1, [])
     c.ack(again)
     wait_for("the commit", lambda: c.committed() == 2)
-    ok(broker.call(DELETE_TOPIC, {"topic": CLIENT}))
+    ok(broker.call(remoting.DELETE_TOPIC, {"topic": CLIENT}))
     put(broker, [CLIENT], "345")
     assert texts(c.take(3)) == list("345")
     assert c.ask(topic="%LMQ%$T$lite").code == c.ask(topic="%LMQ%x/y").code == NO_TOPIC
@@ -258,7 +259,7 @@ def denied_topic(ctx):
         seen = []
 
         def dead_after_a_pop(client):
-            seen.extend(texts(remoting.records(client.call(POP, fields).body)))
+            seen.extend(texts(remoting.records(client.call(remoting.POP, fields).body)))
             return admin.offset(remoting.MAX_OFFSET, "%DLQ%G", 0)
 
         wait_for("a dead letter", lambda: dead_after_a_pop(c) == 1)

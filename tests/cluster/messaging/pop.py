@@ -9,26 +9,13 @@ from tests import harness
 from tests.cluster.messaging import pop_faults, pop_findings  # noqa: F401  (they register their cases)
 from tests.harness import case, remoting, sanitizers, topic_fields, wait_for
 from tests.harness.pop_client import (
-    ACK,
-    BATCH_ACK,
-    CANCEL,
-    CHANGE,
-    DEAD_LETTER,
     FEATURE,
     FULL,
     INVALID,
-    LEASE,
-    LITE_SUBSCRIPTIONS,
     LONG,
     NOTHING,
-    NOTIFICATION,
-    PEEK,
     POLL,
-    POLLING_INFO,
-    POP_LITE,
-    SKIP,
     STALE,
-    STATE,
     Consumer,
     lone_broker,
     numbers,
@@ -53,7 +40,7 @@ def acknowledge(ctx):
     broker = lone_broker(ctx)
     send(broker, range(10), KEYS="k", POP_CK="0 1 1 0 0 elsewhere 0 99")
     a, b = Consumer(broker), Consumer(broker)
-    peeked = ok(a.ask(3, code=PEEK))
+    peeked = ok(a.ask(3, code=remoting.PEEK))
     assert numbers(remoting.records(peeked.body)) == [0, 1, 2] and peeked.ext["restNum"] == "7"
     response = ok(a.ask(4))
     first, second = remoting.records(response.body), b.pop()
@@ -70,7 +57,7 @@ def acknowledge(ctx):
         "k",
         response.ext["popTime"],
     )
-    assert a.pop() == [] and a.ask(code=PEEK).code == 19
+    assert a.pop() == [] and a.ask(code=remoting.PEEK).code == 19
     a.ack(first[0], first[2], first[2])
     assert ok(b.batch_ack(second[::2])).ext["staleCount"] == "0"
     assert "".join(a.state(i)[0] for i in range(11)) == "SISISISISIN"
@@ -91,10 +78,14 @@ def invisible_time(ctx):
     second = c.take(1)[0]
     assert time.monotonic() - began >= 0.49
     assert (second.reconsume, second.props["1ST_POP_TIME"]) == (1, first.props["1ST_POP_TIME"])
-    assert c.by_handle(ACK, first).code == c.by_handle(CHANGE, first, invisibleTime=0).code == STALE
+    assert (
+        c.by_handle(remoting.ACK, first).code
+        == c.by_handle(remoting.CHANGE_INVISIBLE, first, invisibleTime=0).code
+        == STALE
+    )
     assert ok(c.batch_ack([first])).ext["staleCount"] == "1"
     handle = c.change(c.change(second, LONG), LONG)
-    assert c.by_handle(ACK, second).code == STALE and c.pop() == []
+    assert c.by_handle(remoting.ACK, second).code == STALE and c.pop() == []
     c.change(handle)
     third = c.pop()[0]
     c.change(third, suspend="true")
@@ -102,7 +93,7 @@ def invisible_time(ctx):
     fourth = c.pop()[0]
     assert third.reconsume == fourth.reconsume == 2
     c.ack(c.change(fourth))  # late, but nobody else has it
-    assert c.pop() == [] and c.by_handle(CHANGE, fourth, invisibleTime=0).code == STALE
+    assert c.pop() == [] and c.by_handle(remoting.CHANGE_INVISIBLE, fourth, invisibleTime=0).code == STALE
 
 
 @case("long-polling")
@@ -110,7 +101,7 @@ def long_polling(ctx):
     """An arrival and a change end the wait of one pop and of all notifications; a filtered message ends no pop."""
     broker = lone_broker(ctx, queues=4)
     c = Consumer(broker, exp="wanted")
-    assert c.pop(poll=200) == [] and ok(c.ask(poll=200, code=NOTIFICATION)).ext["hasMsg"] == "false"
+    assert c.pop(poll=200) == [] and ok(c.ask(poll=200, code=remoting.NOTIFICATION)).ext["hasMsg"] == "false"
     polls = [c.start(poll=POLL) for _ in range(3)]
     c.wait_parked(3)
     send(broker, ["no"], queue=2, TAGS="other")
@@ -120,9 +111,9 @@ def long_polling(ctx):
     c.wait_parked(2)
     c.change(got[0], 300)
     assert texts(got) == texts(c.finish(polls[1])) == ["a"]
-    c.client.start(CANCEL, {"opaque": polls[2]}, flag=2)
+    c.client.start(remoting.CANCEL, {"opaque": polls[2]}, flag=2)
     assert c.client.wait(polls[2], POLL / 2000).code == NOTHING
-    notifications = [c.start(poll=POLL, code=NOTIFICATION) for _ in range(3)]
+    notifications = [c.start(poll=POLL, code=remoting.NOTIFICATION) for _ in range(3)]
     c.wait_parked(3)
     send(broker, ["b"], TAGS="wanted")
     assert [c.client.wait(n).ext["hasMsg"] for n in notifications] == ["true"] * 3
@@ -207,7 +198,7 @@ def fifo_goes_back(ctx):
     broker.kill()
     c = Consumer(broker.start())
     (alone,) = c.take(1)
-    assert c.by_handle(ACK, second[1]).code == c.by_handle(ACK, late).code == STALE
+    assert c.by_handle(remoting.ACK, second[1]).code == c.by_handle(remoting.ACK, late).code == STALE
     c.ack(alone)
     third = c.pop(5)
     assert numbers([alone, *third]) == list(range(6))
@@ -229,8 +220,8 @@ def fifo_goes_back_over_settled(ctx):
         send(broker, [number], TAGS="other" if number == 3 else "wanted")
     c = Consumer(broker, exp="wanted")
     head, skipped, dead, good = c.pop(4)
-    ok(c.about(SKIP, skipped.offset))
-    ok(c.by_handle(DEAD_LETTER, dead))
+    ok(c.about(remoting.SKIP_MESSAGE, skipped.offset))
+    ok(c.by_handle(remoting.DEAD_LETTER, dead))
     for _ in range(3):  # more often than there are attempts
         c.ack(good)
         c.change(head, suspend="true")
@@ -279,11 +270,11 @@ def dead(ctx):
     ]
     send(broker, ["by hand"])
     message = c.pop()[0]
-    assert c.by_handle(DEAD_LETTER, message).code == c.by_handle(DEAD_LETTER, message).code == 0
+    assert c.by_handle(remoting.DEAD_LETTER, message).code == c.by_handle(remoting.DEAD_LETTER, message).code == 0
     wait_for("both are dead", lambda: texts(dead_letters(broker)) == ["poison", "by hand"] and c.committed() == 2)
     assert texts(Consumer(broker, topic="%DLQ%G").pop()) == ["poison", "by hand"]
     long_name = Consumer(broker, "g" * 200)
-    ok(long_name.by_handle(DEAD_LETTER, long_name.pop(1)[0]))
+    ok(long_name.by_handle(remoting.DEAD_LETTER, long_name.pop(1)[0]))
     with broker.client() as reader:
         wait_for("it is set aside", lambda: texts(reader.read_queue("TENON_UNDELIVERABLE", 0)) == ["poison"])
 
@@ -296,10 +287,10 @@ def leases(ctx):
     a, b = Consumer(broker, leaseOwner="a"), Consumer(broker, leaseOwner="b")
     assert numbers(a.pop(2, invisible=1, attemptId="x")) == [0, 1]
     assert [(r.offset, r.reconsume) for r in a.pop(2, attemptId="x")] == [(0, 0), (1, 0)]
-    assert numbers(b.pop()) == [2, 3] and ok(a.about(STATE, 0)).ext["leaseOwner"] == "a"
+    assert numbers(b.pop()) == [2, 3] and ok(a.about(remoting.MESSAGE_STATE, 0)).ext["leaseOwner"] == "a"
     waiting = b.start(poll=POLL)
     a.wait_parked(1)
-    ok(broker.call(LEASE, {"consumerGroup": "G", "leaseOwner": "a", "end": "true"}))
+    ok(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "a", "end": "true"}))
     assert [(r.offset, r.reconsume) for r in b.finish(waiting)] == [(0, 1), (1, 1)]
     broker.kill()
     broker.config = with_options(broker.config, lease="3s")
@@ -308,7 +299,7 @@ def leases(ctx):
     until = time.monotonic() + 7.5  # beyond what a promotion grants
     while time.monotonic() < until and other.state(0) == "IN_FLIGHT":
         before = time.monotonic()
-        ok(broker.call(LEASE, {"consumerGroup": "G", "leaseOwner": "b"}))
+        ok(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "b"}))
         renewed = before if other.state(0) == "IN_FLIGHT" else renewed
         time.sleep(0.1)
     assert sorted(numbers(other.take(4))) == [0, 1, 2, 3] and time.monotonic() - renewed >= 2.9
@@ -355,10 +346,10 @@ def memory_of_a_deleted_group(ctx):
     for group in range(21):
         c = Consumer(broker, f"G{group}")
         c.pop(1)
-        ok(c.about(SKIP, count - 1))  # all before it are unsettled
+        ok(c.about(remoting.SKIP_MESSAGE, count - 1))  # all before it are unsettled
     full = harness.cluster.memory_kb(broker.pid)
     for group in range(20):
-        ok(broker.call(207, {"groupName": f"G{group}"}))
+        ok(broker.call(remoting.DELETE_GROUP, {"groupName": f"G{group}"}))
     assert full - before > 8000 and harness.cluster.memory_kb(broker.pid) < (before + full) / 2
 
 
@@ -389,7 +380,7 @@ def limits(ctx):
         consumer.start(poll=POLL)
     refused(c.ask(poll=POLL), "group_parked_max")
     refused(d.ask(poll=POLL), "parked_max")
-    assert d.ask(poll=POLL, code=NOTIFICATION).ext["pollingFull"] == "true"
+    assert d.ask(poll=POLL, code=remoting.NOTIFICATION).ext["pollingFull"] == "true"
     refused(Consumer(broker, "E").ask(), "windows_max")
 
 
@@ -411,7 +402,7 @@ def memory_cap(ctx):
     def refused():
         for _ in range(parked // 4):
             waits.start(poll=POLL)
-        ok(waits.client.call(POLLING_INFO, {**waits.names, "queueId": -1}))
+        ok(waits.client.call(remoting.POLLING_INFO, {**waits.names, "queueId": -1}))
         return [a for a in waits.client.early.values() if a.code == FULL]
 
     assert "parked_max" in wait_for("a receive is refused", refused)[0].remark
@@ -446,10 +437,14 @@ def bad_requests(ctx):
     assert c.ask(consumerGroup="Off").code == c.ask(topic="WriteOnly").code == 16
     message = c.pop()[0]
     for handle in ("", "0 1 2", "0 x 1 0 0 b 0 0", "0 1 1 0 7 b 0 0"):
-        assert c.by_handle(ACK, message, extraInfo=handle).code == INVALID
-    assert c.by_handle(ACK, message, offset=5).code == c.by_handle(ACK, message, consumerGroup="Other").code == STALE
+        assert c.by_handle(remoting.ACK, message, extraInfo=handle).code == INVALID
+    assert (
+        c.by_handle(remoting.ACK, message, offset=5).code
+        == c.by_handle(remoting.ACK, message, consumerGroup="Other").code
+        == STALE
+    )
     for body in (b"", b"[]", b'{"acks":[{"c":"G"}]}'):
-        assert c.client.call(BATCH_ACK, body=body).code == INVALID
+        assert c.client.call(remoting.BATCH_ACK, body=body).code == INVALID
     assert c.state(0) == "IN_FLIGHT"
     assert c.client.send("TENON_POP_JOURNAL", b"x", 0).code != 0 and c.client.pull("TENON_POP_JOURNAL", 0, 0).code == 17
     send(broker, ["full"], big="x" * 32680)
@@ -469,10 +464,10 @@ def statistics(ctx):
     broker.start().create_topic("T", 1)
     send(broker, range(10))
     c = Consumer(broker)
-    assert c.state(0) == "NOT_POPPED" and c.about(SKIP, 0).code == STALE
+    assert c.state(0) == "NOT_POPPED" and c.about(remoting.SKIP_MESSAGE, 0).code == STALE
     held = c.pop(6)
     c.ack(*held[2:])
-    stats = ok(broker.call(208, {"consumerGroup": "G"})).body.decode()
+    stats = ok(broker.call(remoting.CONSUME_STATS, {"consumerGroup": "G"})).body.decode()
     assert [
         re.search(rf'"{key}":(\d+)', stats)[1]
         for key in ("consumerOffset", "pullOffset", "brokerOffset", "settledAhead")
@@ -487,7 +482,10 @@ def statistics(ctx):
         m.one("tenon_pop_unsettled_messages", consumer_group="G", topic="T"),
         m.one("tenon_pop_acknowledged_total"),
     ) == (2, 4)
-    assert c.about(SKIP, 0).code == c.about(SKIP, 8).code == 0 and c.about(SKIP, 10).code == STALE
+    assert (
+        c.about(remoting.SKIP_MESSAGE, 0).code == c.about(remoting.SKIP_MESSAGE, 8).code == 0
+        and c.about(remoting.SKIP_MESSAGE, 10).code == STALE
+    )
     assert [c.state(i) for i in (0, 7, 8)] == ["SETTLED", "NOT_REACHED", "SETTLED"]
     assert [(r.offset, r.reconsume) for r in c.pop()] == [(6, 0), (7, 0), (9, 0)]
 
@@ -504,8 +502,10 @@ def java_retry_topic(ctx):
         java.socket.sendall(f"PROXY TCP4 127.0.0.1 127.0.0.1 {broker.port} {broker.port}\r\n".encode())
         for body in (b"a", b"b"):
             ok(java.call(remoting.SEND, dict(java.send_header("%RETRY%G_T", 0), j=3), body))
-    ok(broker.call(207, {"groupName": "G_T"}))  # the sends have made it; a Java broker's own retries do not
-    assert b"of the group" not in ok(c.ask(code=PEEK)).body
+    ok(
+        broker.call(remoting.DELETE_GROUP, {"groupName": "G_T"})
+    )  # the sends have made it; a Java broker's own retries do not
+    assert b"of the group" not in ok(c.ask(code=remoting.PEEK)).body
     got = c.take(2)
     assert [(r.topic, r.reconsume, r.props["POP_CK"].split()[4]) for r in got] == [("T", 3, "1")] * 2
     c.ack(got[0])
@@ -551,16 +551,20 @@ def lite_topics(ctx):
 
     def subscribe(client, names, action="PARTIAL_ADD", **more):
         change = {"action": action, "clientId": client, "group": "G", "topic": "L", "liteTopicSet": names, **more}
-        return broker.call(LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode())
+        return broker.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode())
 
     a = Consumer(broker, topic="L", clientId="a")
     ok(subscribe("a", ["x", "y"]))
-    waiting = a.start(1, poll=POLL, code=POP_LITE)
+    waiting = a.start(1, poll=POLL, code=remoting.POP_LITE)
     a.wait_parked(1)
     for i, name in enumerate("zxxzyz"):
         send(broker, [i], "L", i % 2, **{"__LITE_TOPIC": name})
     first = a.finish(waiting)
-    assert numbers(first) == [1] and numbers(a.take(1, code=POP_LITE)) == [4] and a.pop(code=POP_LITE) == []
+    assert (
+        numbers(first) == [1]
+        and numbers(a.take(1, code=remoting.POP_LITE)) == [4]
+        and a.pop(code=remoting.POP_LITE) == []
+    )
     assert (
         a.client.send("L", b"x", 0, {"__LITE_TOPIC": "fourth"}).code == 2017
         and a.client.send("L", b"x", 0, {"__LITE_TOPIC": "a,b"}).code == 13
@@ -569,16 +573,16 @@ def lite_topics(ctx):
     broker.kill()
     a, b = Consumer(broker.start(), topic="L", clientId="a"), Consumer(broker, topic="L", clientId="b")
     ok(subscribe("a", ["x", "y"], "COMPLETE_ADD"))
-    assert a.pop(code=POP_LITE) == []
+    assert a.pop(code=remoting.POP_LITE) == []
     a.ack(*first, liteTopic="x")
-    assert numbers(a.pop(code=POP_LITE)) == [2]
+    assert numbers(a.pop(code=remoting.POP_LITE)) == [2]
     ok(subscribe("b", ["z"], offsetOption={"type": "TAIL_N", "value": 2}))
-    last = b.pop(code=POP_LITE)
+    last = b.pop(code=remoting.POP_LITE)
     assert numbers(last) == [3, 5]
     for message in last:
         b.change(message, liteTopic="z")
     ok(subscribe("b", ["z"], "PARTIAL_REMOVE"))
-    assert b.pop(code=POP_LITE) == []
+    assert b.pop(code=remoting.POP_LITE) == []
     broker.stop()
     broker.config["storage"]["options"]["multi_dispatch"] = False
     with broker.start().client() as c:

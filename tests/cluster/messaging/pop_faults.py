@@ -17,14 +17,9 @@ from tests.harness.pair import (
     succeeds,
 )
 from tests.harness.pop_client import (
-    ACK,
     FEATURE,
-    LEASE,
-    LITE_SUBSCRIPTIONS,
     POLL,
-    POP_LITE,
     STALE,
-    STATE,
     Consumer,
     lone_broker,
     numbers,
@@ -104,14 +99,14 @@ def unconfirmed(ctx):
     send(broker, range(4))
     c = Consumer(broker, leaseOwner="a", confirm="true")
     held = c.pop()
-    ok(c.by_handle(LEASE, held[0], leaseOwner="a"))
+    ok(c.by_handle(remoting.RENEW_LEASES, held[0], leaseOwner="a"))
     broker.kill()
     c = Consumer(broker.start())
-    ok(c.by_handle(LEASE, held[1], leaseOwner="a"))
-    ok(c.by_handle(LEASE, held[2], leaseOwner="b"))
-    ok(broker.call(LEASE, {"consumerGroup": "G", "leaseOwner": "a", "doubt": "true"}))
-    ok(c.by_handle(LEASE, held[3], leaseOwner="a"))
-    states = [ok(c.about(STATE, offset)).ext for offset in range(4)]
+    ok(c.by_handle(remoting.RENEW_LEASES, held[1], leaseOwner="a"))
+    ok(c.by_handle(remoting.RENEW_LEASES, held[2], leaseOwner="b"))
+    ok(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "a", "doubt": "true"}))
+    ok(c.by_handle(remoting.RENEW_LEASES, held[3], leaseOwner="a"))
+    states = [ok(c.about(remoting.MESSAGE_STATE, offset)).ext for offset in range(4)]
     assert [(int(s["visibleTime"]) - int(s["popTime"])) / 3_600_000 for s in states] == [3, 3, 1, 1]
     c.ack(*held)
 
@@ -130,7 +125,7 @@ def sigkill_after_rewrite(ctx):
     def rewritten():
         for _ in range(100):
             assert churn.ask().code == 0
-            ok(churn.client.call(LEASE, {"consumerGroup": "G", "leaseOwner": owner, "end": "true"}))
+            ok(churn.client.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": owner, "end": "true"}))
         return whole_states(broker) != before
 
     wait_for("the journal is written again", rewritten, every=0)
@@ -152,7 +147,7 @@ def raft(ctx):
     held = half_settled(follower, TOPIC)
     reset = Consumer(follower, "Reset", TOPIC)
     reset.ack(*reset.take(20))
-    group.call(222, {"group": "Reset", "topic": TOPIC, "timestamp": -1, "queueId": 0, "offset": 17})
+    group.call(remoting.RESET_OFFSET, {"group": "Reset", "topic": TOPIC, "timestamp": -1, "queueId": 0, "offset": 17})
     idle = Consumer(follower, "Idle", TOPIC)
     idle.take(20)
     waiting = idle.start(poll=POLL)
@@ -223,11 +218,11 @@ def async_pair(ctx):
     send(pair.slave, range(100, 112), TOPIC)
     for group, repeated in (("Ahead", []), ("Holds", list(range(10, 20)))):
         c, outdated = Consumer(pair.slave, group, TOPIC), old[group][10:]
-        assert {c.by_handle(ACK, message).code for message in outdated} == {STALE}
+        assert {c.by_handle(remoting.ACK, message).code for message in outdated} == {STALE}
         assert numbers(c.take(len(repeated) + 12)) == repeated + list(range(100, 112))
-        assert {c.by_handle(ACK, message).code for message in outdated} == {STALE} and ok(c.batch_ack(outdated)).ext[
-            "staleCount"
-        ] == "10"
+        assert {c.by_handle(remoting.ACK, message).code for message in outdated} == {STALE} and ok(
+            c.batch_ack(outdated)
+        ).ext["staleCount"] == "10"
         assert {c.state(i) for i in range(20, 32)} == {"IN_FLIGHT"} and c.pop() == []
     assert [c.state(i) for i in (0, 1)] == ["IN_FLIGHT", "SETTLED"]
 
@@ -284,12 +279,12 @@ def lite_expiry(ctx):
             "topic": topic,
             "liteTopicSet": list(names),
         }
-        ok(broker.call(LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
+        ok(broker.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
         return Consumer(broker, group, topic, clientId="c")
 
     def gets(c, *expected):
-        got = c.take(len(expected), code=POP_LITE)
-        assert sorted(numbers(got)) == list(expected) and c.pop(code=POP_LITE) == []
+        got = c.take(len(expected), code=remoting.POP_LITE)
+        assert sorted(numbers(got)) == list(expected) and c.pop(code=remoting.POP_LITE) == []
         return got
 
     def windows(group):
@@ -309,7 +304,7 @@ def lite_expiry(ctx):
     put("L", "y", 2, 3, 4)
     put("L", "z", 5)
     c = subscriber("G", names="x")
-    held = c.take(1, code=POP_LITE)
+    held = c.take(1, code=remoting.POP_LITE)
     assert windows("G")
 
     switch("hour-behind", False)
@@ -319,8 +314,8 @@ def lite_expiry(ctx):
     c = subscriber("G", names="x")
     broker.wait_logged("a lite topic has expired")
     broker.wait_logged("delivered=1 not_delivered=1")
-    assert c.by_handle(ACK, held[0], liteTopic="x").code == STALE
-    assert c.pop(code=POP_LITE) == []
+    assert c.by_handle(remoting.ACK, held[0], liteTopic="x").code == STALE
+    assert c.pop(code=remoting.POP_LITE) == []
     put("L", "x", 6)
     put("L", "y", 7, 8)
     put("Busy", "x", 1)
@@ -339,7 +334,7 @@ def lite_expiry(ctx):
     switch("hour-ahead")
     believe_clock(broker)
     wait_freed("G")
-    assert subscriber("Last").pop(code=POP_LITE) == []
+    assert subscriber("Last").pop(code=remoting.POP_LITE) == []
     gets(subscriber("G", "Busy"), 0, 1, 2)
     gets(subscriber("G", "Never"), 0)
     put("L", "sixth", 0)
@@ -357,7 +352,7 @@ def reset(ctx):
     c.wait_parked(1)
     c.reset(4)
     assert [(r.offset, r.reconsume) for r in c.finish(waiting)] == [(4, 0), (5, 0)]
-    assert c.by_handle(ACK, old[4]).code == c.by_handle(ACK, old[9]).code == STALE
+    assert c.by_handle(remoting.ACK, old[4]).code == c.by_handle(remoting.ACK, old[9]).code == STALE
     c.reset(2)
     broker.kill()
     rewrite_offsets(broker, 10)
@@ -378,7 +373,7 @@ def deletions(ctx):
         c = Consumer(broker, "Fifo", order="true")
         waiting = c.start(poll=POLL)
         c.wait_parked(1)
-        ok(broker.call(215, {"topic": "T"}))
+        ok(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
         assert c.client.wait(waiting).code == 17
         broker.create_topic("T", 1)
         send(broker, range(100, 130))
@@ -386,14 +381,14 @@ def deletions(ctx):
             broker.kill()
             broker.start()
         c = Consumer(broker)
-        assert numbers(c.take(30)) == list(range(100, 130)) and c.by_handle(ACK, old[0]).code == STALE
-        ok(broker.call(207, {"groupName": "G", "cleanOffset": "true"}))
+        assert numbers(c.take(30)) == list(range(100, 130)) and c.by_handle(remoting.ACK, old[0]).code == STALE
+        ok(broker.call(remoting.DELETE_GROUP, {"groupName": "G", "cleanOffset": "true"}))
         if kill:
             broker.kill()
             broker.start()
         put_group(broker)
         assert [r.reconsume for r in Consumer(broker).take(30)] == [0] * 30
-        ok(broker.call(215, {"topic": "T"}))
+        ok(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
         broker.create_topic("T", 1)
 
 
@@ -404,7 +399,7 @@ def deletion_unseen(ctx):
     half_settled(broker)
     broker.stop()
     broker.config["plugins"] = {"without": [FEATURE]}
-    ok(broker.start().call(215, {"topic": "T"}))
+    ok(broker.start().call(remoting.DELETE_TOPIC, {"topic": "T"}))
     broker.create_topic("T", 1)
     send(broker, range(100, 130))
     broker.stop()
@@ -475,7 +470,7 @@ def resent_before_deletion(ctx):
     c = Consumer(broker)
     send(broker, ["taken", "waits"], "%RETRY%G+T")
     c.change(c.take(1)[0])
-    ok(broker.call(215, {"topic": "T"}))
+    ok(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
     broker.create_topic("T", 1)
     assert c.pop() == []
 
@@ -532,9 +527,12 @@ def disk_full(ctx):
     switch("disk-full")
     wait_for("the disk counts as full", lambda: c.client.send("Probe", b"x", 0).code == 14)
     got = c.pop(3)
-    assert numbers(got) == [1, 2, 3] and c.by_handle(ACK, got[1]).code == c.by_handle(ACK, got[1]).code == 14
+    assert (
+        numbers(got) == [1, 2, 3]
+        and c.by_handle(remoting.ACK, got[1]).code == c.by_handle(remoting.ACK, got[1]).code == 14
+    )
     switch("disk-full", False)
-    wait_for("the acknowledgement succeeds", lambda: c.by_handle(ACK, got[1]).code == 0)
+    wait_for("the acknowledgement succeeds", lambda: c.by_handle(remoting.ACK, got[1]).code == 0)
     broker.kill()
     c = Consumer(broker.start())
     assert "".join(c.state(i)[0] for i in range(5)) == "IISIN"
@@ -574,5 +572,5 @@ def clock(ctx):
     switch("hour-behind")
     c.change(first, 100)
     second = c.take(1)[0]
-    assert c.by_handle(ACK, first).code == STALE
+    assert c.by_handle(remoting.ACK, first).code == STALE
     c.ack(second)

@@ -11,8 +11,6 @@ from tests.harness.audit import read_all
 from tests.harness.pop_client import texts
 from tests.harness.raft_group import CALM, Group
 
-TRANSACTION_STATE, CONSUMER_LIST, SUMMARY = 9044, 38, 9040
-
 
 class Producer:
     """Sends each line that it is given to topic T, and logs the client's events."""
@@ -95,11 +93,11 @@ def causes(ctx):
     """By the first, the SDK learns with any account that it may repeat a commit."""
     broker = guarded.Broker(ctx).start()
     for account, code, fields, cause in (
-        (guarded.OTHER, TRANSACTION_STATE, {"offset": -1}, "no_half_message"),
+        (guarded.OTHER, remoting.TRANSACTION_STATE, {"offset": -1}, "no_half_message"),
         (guarded.OTHER, remoting.UPDATE_TOPIC, topic_fields("T", 1), "admin_right_lacking"),
         (guarded.OTHER, 8999, {}, "access_denied"),
-        (guarded.ADMIN, CONSUMER_LIST, {"consumerGroup": "nobody"}, "no_consumers"),
-        (guarded.ADMIN, SUMMARY, {"part": "future"}, "unknown_part"),
+        (guarded.ADMIN, remoting.MEMBERS, {"consumerGroup": "nobody"}, "no_consumers"),
+        (guarded.ADMIN, remoting.SUMMARY, {"part": "future"}, "unknown_part"),
     ):
         response = broker.ask(account, code, fields)
         assert response.ext == {"errorCause": cause}, response

@@ -10,7 +10,7 @@ from tests.harness.conf_files import hang_up, refused, write
 from tests.harness.findings import wait_ended, wait_found
 from tests.harness.outcomes import Outcomes, response, txn_check
 
-END_TRANSACTION, COMMIT, ROLLED_BACK = 37, 8, 604
+COMMIT, ROLLED_BACK = 8, 604
 FAILING = "txn_endpoint_failing"
 
 
@@ -52,7 +52,7 @@ def commit(broker, one, group="P"):
     half = next(r for r in stored(broker, "RMQ_SYS_TRANS_HALF_TOPIC") if r.props["UNIQ_KEY"] == one)
     position = {"tranStateTableOffset": half.offset, "commitLogOffset": half.physical}
     return broker.call(
-        END_TRANSACTION, {"producerGroup": group, "commitOrRollback": COMMIT, "msgId": one, **position}
+        remoting.END_TRANSACTION, {"producerGroup": group, "commitOrRollback": COMMIT, "msgId": one, **position}
     ).code
 
 

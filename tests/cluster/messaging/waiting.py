@@ -12,26 +12,13 @@ from tests.harness import case, packed, remoting, wait_for
 from tests.harness.guarded import batch
 from tests.harness.lite_client import NAME, PARENT, Subscriber, delete, put, put_parent, stored, with_lite
 from tests.harness.pair import inject_faults
-from tests.harness.pop_client import (
-    ACK,
-    FEATURE,
-    PEEK,
-    STALE,
-    Consumer,
-    lone_broker,
-    numbers,
-    ok,
-    send,
-    texts,
-    typed_topic,
-)
+from tests.harness.pop_client import FEATURE, STALE, Consumer, lone_broker, numbers, ok, send, texts, typed_topic
 from tests.harness.raft_group import CALM, Group
 from tests.harness.servers import merged, verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 from tests.harness.web import Web
 
-SEND_BACK, END, CHECK, DELETE_TOPIC, RESUME, LIST_DELAYED = 36, 37, 39, 215, 323, 9046
-LOCATE, NO_TOPIC = 9041, 17
+NO_TOPIC = 17
 TIMER, HALVES, RETRIES = "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC", "%RETRY%G"
 PRIORITY, DISPATCH = "_SYS_MSG_PRIORITY_", "INNER_MULTI_DISPATCH"
 HALF = {"TRAN_MSG": "true", "PGROUP": "raw-producer"}
@@ -60,7 +47,7 @@ def position(response):
 
 def commit(broker, half, key, outcome=8):
     return broker.call(
-        END,
+        remoting.END_TRANSACTION,
         {
             "producerGroup": "raw-producer",
             "tranStateTableOffset": half.ext["queueOffset"],
@@ -72,11 +59,11 @@ def commit(broker, half, key, outcome=8):
 
 
 def send_back(broker, phys, level):
-    ok(broker.call(SEND_BACK, {"offset": phys, "group": "G", "delayLevel": level}))
+    ok(broker.call(remoting.SEND_BACK, {"offset": phys, "group": "G", "delayLevel": level}))
 
 
 def delete_topic(broker, topic="T"):
-    ok(verdict(broker, DELETE_TOPIC, {"topic": topic}))
+    ok(verdict(broker, remoting.DELETE_TOPIC, {"topic": topic}))
 
 
 def wait_dropped(web, **counts):
@@ -187,7 +174,7 @@ def pop_an_lmq(ctx):
     send(broker, [2], lmq, TAGS="a")
     send(broker, [3], TAGS="a", **{DISPATCH: lmq})
     c = Consumer(broker, topic=lmq)
-    assert numbers(remoting.records(ok(c.ask(code=PEEK)).body)) == [0, 1, 2, 3]
+    assert numbers(remoting.records(ok(c.ask(code=remoting.PEEK)).body)) == [0, 1, 2, 3]
     got = c.take(4)
     assert numbers(got) == [int(r.props["POP_CK"].split()[7]) for r in got] == [0, 1, 2, 3]
     c.change(got.pop(1))
@@ -229,15 +216,15 @@ def end_with_their_topic(setup):
     for _ in range(2):
         refused = commit(master, old_half, "old half")
         assert refused.code == NO_TOPIC and "deleted" in refused.remark, refused
-    assert master.call(RESUME, {"msgId": old_half.ext["msgId"]}).code == NO_TOPIC
+    assert master.call(remoting.RESUME_CHECK, {"msgId": old_half.ext["msgId"]}).code == NO_TOPIC
     send_back(master, position(old_plain), 1)
     ok(commit(master, new_half, "new half"))
     ok(commit(master, kept_half, "kept half"))
     setup.settle()
-    listed = json.loads(ok(master.call(LIST_DELAYED)).body)["entries"]
+    listed = json.loads(ok(master.call(remoting.LIST_DELAYED)).body)["entries"]
     assert len(listed) == 4, listed
     for half, count in ((old_half, 0), (new_half, 2)):
-        located = ok(master.call(LOCATE, {"key": half.ext["msgId"], "topic": "T"}))
+        located = ok(master.call(remoting.LOCATE, {"key": half.ext["msgId"], "topic": "T"}))
         assert len(json.loads(located.body)["records"]) == count, located.body
     setup.set_clock("hour-ahead")
     wait_dropped(webs[master], delayed=3, scheduled=1, half=1)
@@ -285,7 +272,7 @@ def deleted_and_copied(ctx):
     with broker.client() as producer:
         heartbeat = {"clientID": "p", "producerDataSet": [{"groupName": "raw-producer"}]}
         producer.start(remoting.HEARTBEAT, body=json.dumps(heartbeat).encode())
-        while (asked := producer.read()).code != CHECK:
+        while (asked := producer.read()).code != remoting.CHECK_BACK:
             pass
         assert remoting.Record(asked.body).body == b"new"
     clock("hour-ahead")
@@ -412,7 +399,7 @@ def deleted_without_pop(ctx):
     broker.stop()
     del broker.config["plugins"]
     c = Consumer(broker.start())
-    assert c.by_handle(ACK, old[0]).code == STALE
+    assert c.by_handle(remoting.ACK, old[0]).code == STALE
     assert numbers(c.take(3)) == [10, 11, 12]
 
 
@@ -429,8 +416,12 @@ def commit_after_rollback(ctx):
     with broker.client() as producer:
         beat = {"clientID": "p", "producerDataSet": [{"groupName": "raw-producer"}]}
         producer.start(remoting.HEARTBEAT, body=json.dumps(beat).encode())
-        asked = next(frame for frame in iter(producer.read, None) if frame.code == CHECK)
-    ok(broker.call(END, {**asked.ext, "producerGroup": "raw-producer", "commitOrRollback": rollback}))
+        asked = next(frame for frame in iter(producer.read, None) if frame.code == remoting.CHECK_BACK)
+    ok(
+        broker.call(
+            remoting.END_TRANSACTION, {**asked.ext, "producerGroup": "raw-producer", "commitOrRollback": rollback}
+        )
+    )
     ok(commit(broker, undone, "undone", rollback))
     ok(commit(broker, kept, "kept"))
     for end in (broker.stop, broker.kill, None):

@@ -14,6 +14,7 @@ from tests.harness import case, remoting, wait_for
 from tests.harness.mirrored import ACCOUNT, PlayedSource, Site, mirror_of, two_sites
 from tests.harness.pair import fails
 from tests.harness.pop_client import texts
+from tests.harness.remoting import CLUSTER_INFO, UPDATE_GROUPS, UPDATE_TOPICS
 from tests.harness.web import fail
 
 
@@ -25,7 +26,7 @@ class LongLink(PlayedSource):
         super().__init__(ctx)
         self.namesrv = PlayedSource(ctx)
         group = {"cluster": "C", "brokerName": "broker-a", "brokerAddrs": {"0": self.address}}
-        self.namesrv.tables[remoting.CLUSTER_INFO] = {"brokerAddrTable": {"broker-a": group}}
+        self.namesrv.tables[CLUSTER_INFO] = {"brokerAddrTable": {"broker-a": group}}
 
     def _serve(self, connection):
         chunks = queue.SimpleQueue()
@@ -50,8 +51,10 @@ def far_apart(ctx, count):
     source = Site(ctx).guard()
     source.grant("Topic:*", "Group:*")
     topics = [{"topicName": f"T{n}", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6} for n in range(count)]
-    source.call(18, {}, json.dumps({"topicConfigList": topics}).encode())
-    source.call(225, {}, json.dumps({"groupConfigList": [{"groupName": f"G{n}"} for n in range(count)]}).encode())
+    source.call(UPDATE_TOPICS, {}, json.dumps({"topicConfigList": topics}).encode())
+    source.call(
+        UPDATE_GROUPS, {}, json.dumps({"groupConfigList": [{"groupName": f"G{n}"} for n in range(count)]}).encode()
+    )
     with source.master.client() as c:
         assert all(c.send(f"T{n}", b"x", 0).code == 0 for n in range(count))
     source.master.wait_dispatched()

@@ -2,11 +2,11 @@
 
 from tests.harness import case, guarded, remoting, wait_for
 from tests.harness.audit import log_bytes
-from tests.harness.guarded import CREATE_ACL, CREATE_USER, Caller, done, entry, refused
+from tests.harness.guarded import Caller, done, entry, refused
 from tests.harness.mirrored import Site, mirror_of
 from tests.harness.web import ADMIN, PEER, Web
 
-WAITING, VIEW = "TENON_MIRROR_WAITING", 33
+WAITING = "TENON_MIRROR_WAITING"
 
 
 def envelope_in(broker):
@@ -25,11 +25,11 @@ def denied_topic(ctx):
     rights = entry("Topic:*", "Sub"), entry("Group:*", "Sub"), entry("Topic:Secret", "All", "Deny")
     position = wait_for("the copy", lambda: envelope_in(copy.master)).physical
     by_id = {"broker": "broker-a", "offset_id": f"7F000001{copy.master.port:08X}{position:016X}"}
-    assert b"salary" in done(copy.master.call(VIEW, {"offset": position})).body
+    assert b"salary" in done(copy.master.call(remoting.VIEW, {"offset": position})).body
     assert WAITING in str(web.v1("messages/get", ADMIN, **by_id))
     for name, more in (("wide", []), ("named", [entry(f"Topic:{WAITING}", "Sub")])):
-        done(copy.master.call(*guarded.user_request(CREATE_USER, name, password="the-secret")))
-        done(copy.master.call(*guarded.acl_request(CREATE_ACL, name, *rights, *more)))
+        done(copy.master.call(*guarded.user_request(remoting.CREATE_USER, name, password="the-secret")))
+        done(copy.master.call(*guarded.acl_request(remoting.CREATE_ACL, name, *rights, *more)))
         with Caller(copy.master.port, (name, "the-secret"), source="127.0.0.2") as c:
-            refused(c.call(VIEW, {"offset": position}), WAITING)
+            refused(c.call(remoting.VIEW, {"offset": position}), WAITING)
         web.refusal(403, "messages/get", (name, "the-secret"), **by_id)

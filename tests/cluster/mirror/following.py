@@ -13,8 +13,9 @@ from tests.harness.archive_site import COMPACT, Bucket
 from tests.harness.audit import Ledger, Producer, audit
 from tests.harness.certificates import issue
 from tests.harness.findings import wait_ended, wait_found
-from tests.harness.mirrored import DELETE_TOPIC, PlayedSource, Site, mirror_of, record_at, two_sites
+from tests.harness.mirrored import PlayedSource, Site, mirror_of, record_at, two_sites
 from tests.harness.pair import EXPIRING, TOPIC, Pair, expire_all_but_the_last_segment, fails, succeeds
+from tests.harness.remoting import DELETE_TOPIC, END_TRANSACTION, SEND_BATCH, UPDATE_GROUP, UPDATE_OFFSET, UPDATE_TOPIC
 from tests.harness.secured import ADMIN, APPLICATION, Secured
 from tests.harness.slow_bucket import batch_of
 
@@ -49,14 +50,14 @@ def every_field(ctx):
             c.send("T", b"scheduled", 1, {"UNIQ_KEY": "4", "TIMER_DELAY_MS": 200}),
             *(c.send("T", os.urandom(120_000), 1) for _ in range(5)),
             *(
-                c.call(remoting.SEND_BATCH, c.send_header(topic, 0, batch=True), batch_of("xyz", 20))
+                c.call(SEND_BATCH, c.send_header(topic, 0, batch=True), batch_of("xyz", 20))
                 for topic in ("T", "TBatches", "TBatches")
             ),
             half := c.send("T", b"committed", 0, {"UNIQ_KEY": "5", **HALF}, sys_flag=4),
         ]
         assert {response.code for response in sends} == {0}
         end = {"producerGroup": "raw-producer", "tranStateTableOffset": half.ext["queueOffset"], "msgId": "5"}
-        c.call(37, {**end, "commitLogOffset": guarded.position(half), "commitOrRollback": 8})
+        c.call(END_TRANSACTION, {**end, "commitLogOffset": guarded.position(half), "commitOrRollback": 8})
     wait_for("all arrive", lambda: [len(source.read("T", q)) for q in (0, 1)] == [7, 7])
     copy.wait_equal(source, "T", 2)
     copy.wait_equal(source, "TBatches")
@@ -70,10 +71,10 @@ def every_field(ctx):
             c.send("T", b"x", 0),
             c.send("T", b"x", 0, {"DELAY": 1}),
             c.send("T", b"x", 0, HALF, sys_flag=4),
-            c.call(remoting.SEND_BATCH, c.send_header("T", 0, batch=True), batch_of("xy", 20)),
+            c.call(SEND_BATCH, c.send_header("T", 0, batch=True), batch_of("xy", 20)),
         ):
             assert rejected.code == 16 and source.namesrv.address in rejected.remark, rejected
-        assert "only by tenon mirror" in c.call(17, dict(topic_fields("T", 2), attributes="-mirror")).remark
+        assert "only by tenon mirror" in c.call(UPDATE_TOPIC, dict(topic_fields("T", 2), attributes="-mirror")).remark
         assert c.pull("TENON_MIRROR", 0, 0).code == c.pull("TENON_MIRROR_WAITING", 0, 0).code == 17
     assert "mirror" not in succeeds(copy.tool("export"))
     wait_for("the source shows the lag", lambda: source.committed("tenon_mirror", "T") == 7)
@@ -304,10 +305,10 @@ def secured_source(ctx):
     port, context = int(source.broker.split(":")[1]), ssl.create_default_context(cafile=source.ca.certificate)
     with guarded.Caller(port, ADMIN, tls=context) as c:
         for topic in ("T", "Forbidden"):
-            guarded.done(c.call(remoting.UPDATE_TOPIC, topic_fields(topic, 1)))
+            guarded.done(c.call(UPDATE_TOPIC, topic_fields(topic, 1)))
             guarded.done(c.send(topic, b"a", 0))
-        guarded.done(c.call(200, body=json.dumps({"groupName": "G"}).encode()))
-        guarded.done(c.call(15, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 1}))
+        guarded.done(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G"}).encode()))
+        guarded.done(c.call(UPDATE_OFFSET, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 1}))
     source.wait_routed("Forbidden")
 
     def copy_as(account):

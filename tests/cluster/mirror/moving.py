@@ -4,9 +4,9 @@ import json
 import time
 from pathlib import Path
 
-from tests.harness import case, wait_for
+from tests.harness import case, remoting, wait_for
 from tests.harness.findings import wait_found
-from tests.harness.mirrored import CHANGE, DELETE_TOPIC, STATUS, PlayedSource, Site, mirror_of, two_sites
+from tests.harness.mirrored import PlayedSource, Site, mirror_of, two_sites
 from tests.harness.pair import EXPIRING, SEGMENT, expire_all_but_the_last_segment, expire_to, fails, inject_faults
 from tests.harness.pop_client import Consumer, put_group, texts
 from tests.harness.web import fail, give_up, join
@@ -57,19 +57,21 @@ def consumer_groups(ctx):
     fails(copy.tool("mirror", "promote", "--group", "G"), "members at the source", "old-member")
     fails(copy.tool("mirror", "promote", "--group", "Nobody"), "not mirrored: Nobody")
     member.close()
-    wait_for("it has left", lambda: source.master.call(38, {"consumerGroup": "G"}).code != 0)
+    wait_for("it has left", lambda: source.master.call(remoting.MEMBERS, {"consumerGroup": "G"}).code != 0)
     with copy.master.client() as early:
         join(early, "new-member", "G", "T")
         fails(copy.tool("mirror", "promote", "--group", "G"), "members here")
-    wait_for("it has left", lambda: copy.master.call(38, {"consumerGroup": "G"}).code != 0)
+    wait_for("it has left", lambda: copy.master.call(remoting.MEMBERS, {"consumerGroup": "G"}).code != 0)
     source.send("T", 6)
     source.commit("G", "T", 7)
     copy.mirror("promote", "--group", "G")
     assert (copy.committed("G", "T"), pull_code(copy), pull_code(copy, "Pops")) == (7, 0, 16)
-    assert json.loads(copy.call(352, {"group": "G"}).body)["retryMaxTimes"] == 3
+    assert json.loads(copy.call(remoting.GET_GROUP, {"group": "G"}).body)["retryMaxTimes"] == 3
     with copy.master.client() as c:
         assert c.send("T", b"x", 0).code == 16
-        assert c.call(36, {"group": "G", "offset": copy.read("T")[5].physical, "delayLevel": 1}).code == 0
+        assert (
+            c.call(remoting.SEND_BACK, {"group": "G", "offset": copy.read("T")[5].physical, "delayLevel": 1}).code == 0
+        )
     copy.wait_texts(RETRIES, [0, 5])
     with source.master.client() as c:
         fail(c, "G", sent[3], 1)
@@ -108,7 +110,7 @@ def collecting(ctx):
     copy.wait_texts("T", ["d"], queue=1)
     copy.wait_row("T", "collecting", lag=0)
     assert sorted(copy.texts("T")) == ["a", "at once", "b", "c", "d", "here"]
-    source.call(DELETE_TOPIC, {"topic": "Then"})
+    source.call(remoting.DELETE_TOPIC, {"topic": "Then"})
     source.create("Then")
     source.send("Then", "e", "f")
     copy.wait_texts("Then", ["d", "e", "f"])
@@ -197,7 +199,9 @@ def with_waiting_messages(ctx):
     source.send("T", "scheduled", TIMER_DELAY_SEC=1800)
     source.send("Other", "other", DELAY=2)
     recalled = source.send("T", "recalled", TIMER_DELAY_SEC=1800)
-    source.call(370, {"topic": "T", "recallHandle": recalled.ext["recallHandle"], "producerGroup": "raw-producer"})
+    source.call(
+        remoting.RECALL, {"topic": "T", "recallHandle": recalled.ext["recallHandle"], "producerGroup": "raw-producer"}
+    )
     with source.master.client() as c:
         fail(c, "G", failed, 2)
     source.commit("G", "T", 1)
@@ -270,7 +274,7 @@ def unprotected_at_a_new_master(ctx):
     copy.kill()
     with source.gate:
         c = copy.start().master.client()
-        ending = c.start(CHANGE, {"verb": "end", "quietMs": 0})
+        ending = c.start(remoting.CHANGE_MIRROR, {"verb": "end", "quietMs": 0})
         time.sleep(0.5)  # a slow broker only makes the case easier
     response = c.wait(ending)
     c.close()
@@ -416,7 +420,7 @@ def beside(ctx, site, name, config=None):
 
 
 def wait_routed(site, topic, broker):
-    wait_for("its route", lambda: broker.encode() in site.namesrv.call(105, {"topic": topic}).body)
+    wait_for("its route", lambda: broker.encode() in site.namesrv.call(remoting.ROUTE, {"topic": topic}).body)
 
 
 @case("two-broker-groups")
@@ -467,7 +471,7 @@ def uncopied_pattern(ctx):
     assert status.returncode == 1 and words in json.loads(status.stdout)["uncopied_problem"], status
     copy.mirror("promote", "--force")
     fails(copy.tool("mirror", "end", "--quiet", "0s"), words)
-    copy.call(STATUS, {"brokers": "broker-a,broker-b", "verb": "end", "force": "true"})
+    copy.call(remoting.MIRROR_STATUS, {"brokers": "broker-a,broker-b", "verb": "end", "force": "true"})
     assert copy.status()["active"]
 
 
@@ -505,7 +509,7 @@ def idle_namesake(ctx):
     copy.mirror("start", "--topics", "T")
     copy.mirror("promote")
     assert copy_b.texts("T") == ["a"]
-    copy_b.call(CHANGE, {"verb": "end", "quietMs": 0})
+    copy_b.call(remoting.CHANGE_MIRROR, {"verb": "end", "quietMs": 0})
     copy.mirror("end", "--quiet", "0s")
     assert not copy.status()["active"]
 
@@ -524,7 +528,7 @@ def restart_where_stopped(ctx):
     source.fill(2)
     expire_all_but_the_last_segment(source.master)
     copy_b.kill()
-    source_b.call(DELETE_TOPIC, {"topic": "T"})
+    source_b.call(remoting.DELETE_TOPIC, {"topic": "T"})
     source_b.create("T")
     source_b.send("T", *"cde")
     copy_b.start().wait_row("T", "diverged")

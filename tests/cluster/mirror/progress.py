@@ -6,7 +6,7 @@ from tests.cluster.mirror.inventory import SHORT_LOG, expire, with_reader
 from tests.cluster.mirror.moving import DEAD, LEVELS, pull_code, scheduled, wait_committed
 from tests.harness import case, remoting, wait_for
 from tests.harness.java_pops import note_pop, with_revive_topic
-from tests.harness.mirrored import ACCOUNT, DELETE_TOPIC, Site, mirror_of, two_sites
+from tests.harness.mirrored import ACCOUNT, Site, mirror_of, two_sites
 from tests.harness.pair import fails, inject_faults
 from tests.harness.pop_client import Consumer, put_group, texts
 from tests.harness.web import give_up
@@ -65,7 +65,12 @@ def acknowledged_by_pop(ctx):
     got = Consumer(copy.start().master).take(2)
     assert sorted((r.body, r.reconsume) for r in got) == [(b"0", 1), (b"new", 0)], texts(got)
     for body in (b"", struct.pack(">bq", 1, 900), struct.pack(">bqqi", 1, 5, 7, 1), struct.pack(">bqqi", 1, 900, 0, 1)):
-        assert "window" in copy.master.call(9113, {"consumerGroup": "G", "topic": "T", "queueId": 0}, body).remark
+        assert (
+            "window"
+            in copy.master.call(
+                remoting.SET_POP_WINDOW, {"consumerGroup": "G", "topic": "T", "queueId": 0}, body
+            ).remark
+        )
 
 
 @case("local-changes")
@@ -76,7 +81,7 @@ def local_changes(ctx):
     copy.mirror("start", "--topics", "T")
     copy.wait_row("T", "following", lag=0)
     reset = {"group": "G", "topic": "T", "timestamp": -1, "offset": 100}
-    copy.call(222, reset)
+    copy.call(remoting.RESET_OFFSET, reset)
     copy.mirror("start", "--topics", "T", "--groups", "G")
     wait_committed(copy, 10)
     changes = (
@@ -168,8 +173,13 @@ def delivered_and_expired(ctx):
         if named:
             expire(copy)
     due = max(int(r.props.get("TIMER_OUT_MS", 0)) for r in source.read("T"))
-    wait_for("the timer says so", lambda: struct.unpack_from(">q", source.call(60).body)[0] > due)
-    wait_for("the level says so", lambda: remoting.java_json(source.call(45).body.decode())["offsetTable"]["1"] == 2)
+    wait_for(
+        "the timer says so", lambda: struct.unpack_from(">q", source.call(remoting.TIMER_CHECKPOINT).body)[0] > due
+    )
+    wait_for(
+        "the level says so",
+        lambda: remoting.java_json(source.call(remoting.DELAY_OFFSETS).body.decode())["offsetTable"]["1"] == 2,
+    )
     copy.mirror("end", "--quiet", "0s")
     assert not scheduled(copy)
 
@@ -182,7 +192,7 @@ def waiting_for_a_deleted_topic(ctx):
     source.send("T", "old", DELAY=2)
     source.send("T", "old too", TIMER_DELAY_SEC=1800)
     copy.mirror("promote")
-    source.call(DELETE_TOPIC, {"topic": "T"})
+    source.call(remoting.DELETE_TOPIC, {"topic": "T"})
     source.create("T")
     source.send("T", "new", TIMER_DELAY_SEC=1800)
     copy.mirror("end", "--quiet", "0s")

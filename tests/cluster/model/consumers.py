@@ -5,7 +5,6 @@ import json
 
 from tests.cluster.model.findings import NotYet, accepted, expect, require
 from tests.cluster.model.model import COMPACTED, PARENT
-from tests.cluster.model.nodes import SEND_BACK
 from tests.harness import pop_client, remoting
 from tests.harness.guarded import heartbeat
 from tests.harness.lite_client import NAME
@@ -112,7 +111,7 @@ class Puller:
     def send_back(self):
         """It asks to get its last message again."""
         fields = {"offset": self.last.physical, "group": self.group, "delayLevel": 1, "maxReconsumeTimes": 100}
-        self.site.call(SEND_BACK, fields)
+        self.site.call(remoting.SEND_BACK, fields)
         self.model.groups[self.group].retries[name_of(self.last)] = self.site.master().mark_end()
 
     def owed(self, topic):
@@ -158,7 +157,7 @@ class Popper(Puller):
             self.model.finish(self.group, [name_of(record)])
             with self._consumer(topic) as consumer:
                 lite = {"liteTopic": record.props[NAME]} if topic == PARENT else {}
-                consumer.by_handle(pop_client.ACK, record, **lite)
+                consumer.by_handle(remoting.ACK, record, **lite)
 
 
 class Subscriber(Popper):
@@ -167,8 +166,8 @@ class Subscriber(Popper):
     def _pop(self, consumer, count):
         names = {"clientId": "c", "group": self.group, "topic": PARENT}
         change = {"subscriptionSet": [{"action": "COMPLETE_ADD", "liteTopicSet": LITE_TOPICS, **names}]}
-        accepted(consumer.client.call(pop_client.LITE_SUBSCRIPTIONS, body=json.dumps(change).encode()), "subscribing")
-        return consumer.ask(count, invisible=300, code=pop_client.POP_LITE, clientId="c")
+        accepted(consumer.client.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps(change).encode()), "subscribing")
+        return consumer.ask(count, invisible=300, code=remoting.POP_LITE, clientId="c")
 
     def _verify(self, topic, record):
         lite = record.props[NAME]

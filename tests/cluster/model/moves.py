@@ -11,7 +11,7 @@ import random
 import re
 
 from tests import harness
-from tests.harness import merged, wait_for
+from tests.harness import merged, remoting, wait_for
 from tests.harness.mirrored import ACCOUNT, Site, mirror_of
 from tests.harness.pair import EXPIRING, SEGMENT, expire_to, inject_faults
 from tests.harness.pop_client import Consumer, put_group, texts
@@ -108,14 +108,14 @@ class Move:
                     got = popping.pop(invisible=500 if is_careless else 60_000)
                     settled = [r for r in got if not is_careless or rng.random() < 0.6]
                     for record in settled:
-                        popping.by_handle(200051, record)  # one that is too late only comes again
+                        popping.by_handle(remoting.ACK, record)  # one that is too late only comes again
             else:
                 queues = range(there[topic]["readQueueNums"])
                 got = [r for q in queues for r in site.consume(group, topic, q, 2 if is_careless else 1000)]
                 levels = [rng.choice((0, 0, 0, 1, 2, -1)) * is_careless for _ in got]
                 for record, level in zip(got, levels):
                     if level:
-                        site.call(36, {"group": group, "offset": record.physical, "delayLevel": level})
+                        site.call(remoting.SEND_BACK, {"group": group, "offset": record.physical, "delayLevel": level})
                 settled = [record for record, level in zip(got, levels) if level <= 0]
             assert not self.recalled & set(texts(got)), f"{group} has got a recalled one of {texts(got)}"
             self.owed[group] -= set(texts(settled))
@@ -137,7 +137,8 @@ class Move:
             elif group in self.selected - self.promoted:
                 self.steps.append(f"reset {group} at new")
                 self.new.master.call(
-                    222, {"group": group, "topic": self.reads[group][0], "timestamp": -1, "isForce": "true"}
+                    remoting.RESET_OFFSET,
+                    {"group": group, "topic": self.reads[group][0], "timestamp": -1, "isForce": "true"},
                 )
 
     def select(self, names):

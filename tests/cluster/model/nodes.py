@@ -9,15 +9,19 @@ import time
 from pathlib import Path
 
 from tests.cluster.model.findings import Finding, accepted, expect, require
-from tests.harness import HANG, Broker, NameServer, Server, cluster, pop_client, remoting
-from tests.harness.archive_site import DELETE_TOPIC
+from tests.harness import HANG, Broker, NameServer, Server, cluster, remoting
 from tests.harness.audit import segment_path, segments
 from tests.harness.pair import SEGMENT
-from tests.harness.workload import END_TRANSACTION
 
-SEND_BACK, UPDATE_GROUP, DELETE_GROUP, RESET = 36, 200, 207, 222
-WRITES = {remoting.SEND, remoting.SEND_BATCH, remoting.UPDATE_TOPIC, remoting.UPDATE_OFFSET, pop_client.ACK}
-WRITES |= {DELETE_TOPIC, END_TRANSACTION, SEND_BACK, UPDATE_GROUP, DELETE_GROUP, RESET}
+WRITES = {remoting.SEND, remoting.SEND_BATCH, remoting.UPDATE_TOPIC, remoting.UPDATE_OFFSET, remoting.ACK}
+WRITES |= {
+    remoting.DELETE_TOPIC,
+    remoting.END_TRANSACTION,
+    remoting.SEND_BACK,
+    remoting.UPDATE_GROUP,
+    remoting.DELETE_GROUP,
+    remoting.RESET_OFFSET,
+}
 # Some bytes from both ends of a stretch of the commit log. They show who has it, without asking a broker.
 Mark = collections.namedtuple("Mark", "begin end sample")
 KEPT_HOURS = 1000

@@ -15,15 +15,13 @@ from tests.cluster.model import harms, roles
 from tests.cluster.model.consumers import LITE_TOPICS
 from tests.cluster.model.findings import expect
 from tests.cluster.model.model import ARCHIVED, COMPACTED, PARENT, RETENTIONS
-from tests.cluster.model.nodes import DERIVED, KEPT_HOURS, RESET, table
+from tests.cluster.model.nodes import DERIVED, KEPT_HOURS, table
 from tests.cluster.model.producer import WAITING
 from tests.cluster.model.shapes import SIZES
 from tests.cluster.model.standby import Standby
-from tests.harness import lite_client, remoting, topic_fields
-from tests.harness.archive_site import CLEAN_LOG
+from tests.harness import remoting, topic_fields
 from tests.harness.pair import EXPIRING, SEGMENT, kill_in_doubt, lose_tail
 
-CLEAN_UNUSED = 316
 # The values of each kind of argument, the simplest first.
 VALUES = {
     "topic": ("A", "B", "Batches", ARCHIVED, PARENT, COMPACTED),
@@ -131,16 +129,16 @@ def delete(w, topic):
 def delete_lite(w, name):
     if PARENT in w.model.topics and w.model.topics[PARENT].lite.get(name) and w.has_lite_topics():
         fields = {"topic": PARENT, "liteTopics": name}
-        if w.site.call(lite_client.DELETE, fields, codes=(0, 1)).code:
+        if w.site.call(remoting.DELETE_LITE, fields, codes=(0, 1)).code:
             w.gather()  # a master that has not heard from every member asks for that
-            w.site.call(lite_client.DELETE, fields)
+            w.site.call(remoting.DELETE_LITE, fields)
         w.losses.note_deletion(PARENT, name)
         w.model.delete_lite_topic(name)
 
 
 @operation()
 def clean_unused(w):
-    w.site.call(CLEAN_UNUSED)
+    w.site.call(remoting.CLEAN_UNUSED)
 
 
 # --- Consumer groups. Whatever the step says, the parent of the lite topics is read by the consumer group `lite`.
@@ -197,7 +195,7 @@ def reset(w, group, topic, target):
     life = w.model.topics[topic]
     fields = {"group": consumer.group, "topic": topic, "timestamp": 0 if target == "start" else -1, "isForce": "true"}
     archive_up(w)  # a reset searches it
-    w.site.call(RESET, fields)
+    w.site.call(remoting.RESET_OFFSET, fields)
     consumer.forget(topic)
     names = set().union(*(queue.names() for queue in life.queues[: None if topic == PARENT else life.width]))
     if target == "end":
@@ -412,7 +410,7 @@ def keep_less(w, node):
         w.restart(node, lambda: node.keep_log(0))
         end = time.monotonic() + 5
         while node.first_segment() == start and time.monotonic() < end:
-            node.call(CLEAN_LOG)
+            node.call(remoting.DELETE_EXPIRED)
             time.sleep(0.1)
 
 
@@ -451,7 +449,7 @@ def expire(w):
 
     def expired():
         for node in w.site.members:
-            node.call(CLEAN_LOG)
+            node.call(remoting.DELETE_EXPIRED)
         for node in w.site.members:
             start = node.status()["log"]["min"]
             expect(start > end - end % SEGMENT, "not-expired", f"the log of {node} begins at {start}, before {end}")

@@ -8,7 +8,7 @@ from tests.cluster.model.model import ARCHIVED, ATTRIBUTES, COMPACTED, PROBE, QU
 from tests.harness import packed, remoting, topic_fields
 from tests.harness.lite_client import NAME
 from tests.harness.pair import SEGMENT
-from tests.harness.workload import END_TRANSACTION, HALF
+from tests.harness.workload import HALF
 
 STORED = (0, 10, 11, 12)  # the last three on the master alone
 KEY = "key"
@@ -129,7 +129,7 @@ class Producer:
         }
 
         def end():
-            response = self.site.master().call(END_TRANSACTION, fields)
+            response = self.site.master().call(remoting.END_TRANSACTION, fields)
             if is_open and message.position >= self.site.log_start():
                 accepted(response, f"the {outcome} of {message.name}", (0, 10, 12))
             return self.site.master().mark_end()

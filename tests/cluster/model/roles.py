@@ -1,7 +1,7 @@
 """Changes of master, as the manual describes them. The operator uses force only after a refusal."""
 
 from tests.cluster.model.findings import expect
-from tests.harness import COMMAND
+from tests.harness import remoting
 from tests.harness.raft_group import details, raft
 
 
@@ -20,7 +20,7 @@ def lead(w, node):
 
 def _transfer(w, node):
     if w.site.master() is not node:
-        response = w.site.head.call(COMMAND, {"verb": "transfer", "to": details(node)["node"]})
+        response = w.site.head.call(remoting.COMMAND, {"verb": "transfer", "to": details(node)["node"]})
         if "force" in (response.remark or "") and may_be_unfit(w.site, node):
             return False
         expect(w.site.master() is node, "no-master", f"{node} does not take over: {response.remark}")

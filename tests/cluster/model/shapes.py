@@ -7,7 +7,7 @@ from tests.cluster.model.findings import Finding, NotYet, accepted, expect
 from tests.cluster.model.model import ATTRIBUTES, GROUPS
 from tests.cluster.model.network import Network
 from tests.cluster.model.nodes import INDEX, KEPT_HOURS, Names, Node, table
-from tests.harness import COMMAND, GONE, merged
+from tests.harness import GONE, merged, remoting
 from tests.harness.archive_site import Bucket
 from tests.harness.pair import inject_faults, states
 from tests.harness.raft_group import PLUGIN, details
@@ -238,7 +238,7 @@ class Site:
         self.gather()
 
     def _init(self):
-        response = self.head.call(COMMAND, {"verb": "init"})
+        response = self.head.call(remoting.COMMAND, {"verb": "init"})
         return response._replace(code=0) if "already belongs" in (response.remark or "") else response
 
     def lose_disks(self, *nodes):

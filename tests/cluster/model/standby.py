@@ -2,7 +2,7 @@
 
 from tests.cluster.model.findings import expect, require
 from tests.cluster.model.model import QUEUES
-from tests.harness import merged
+from tests.harness import merged, remoting
 from tests.harness.mirrored import Site, mirror_of
 from tests.harness.workload import name_of
 
@@ -21,7 +21,7 @@ class Standby:
 
     def _admit(self):
         """The source creates no consumer group on demand, and may lose one with its master."""
-        self.w.site.call(200, body=b'{"groupName":"tenon_mirror"}')
+        self.w.site.call(remoting.UPDATE_GROUP, body=b'{"groupName":"tenon_mirror"}')
 
     def close(self):
         for server in (*self.site.nodes, self.site.namesrv):

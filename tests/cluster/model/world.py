@@ -9,10 +9,8 @@ from tests.cluster.model.advice import Adviser
 from tests.cluster.model.findings import NotYet, expect
 from tests.cluster.model.losses import Losses
 from tests.cluster.model.model import ARCHIVED, COMPACTED, PROBE, Model
-from tests.cluster.model.nodes import DELETE_GROUP, UPDATE_GROUP
 from tests.cluster.model.producer import Producer
-from tests.harness import GONE, cluster
-from tests.harness.archive_site import DELETE_TOPIC
+from tests.harness import GONE, cluster, remoting
 from tests.harness.workload import name_of
 
 DELETIONS = "rmq_sys_tenon.deletions"
@@ -50,13 +48,13 @@ class World:
         return self.model.topics[name]
 
     def delete_topic(self, name):
-        self.site.call(DELETE_TOPIC, {"topic": name})
+        self.site.call(remoting.DELETE_TOPIC, {"topic": name})
         self.losses.note_deletion(name)
         self.model.delete_topic(name)
         self.has_lost_messages = True
 
     def put_group(self, name):
-        self.site.call(UPDATE_GROUP, body=json.dumps({"groupName": name, "retryMaxTimes": 100000}).encode())
+        self.site.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": name, "retryMaxTimes": 100000}).encode())
         self.model.add_group(name)
 
     def consumer(self, group, topic):
@@ -72,7 +70,7 @@ class World:
         """Its consumer stops first."""
         if consumer := self.consumers.pop(name, None):
             consumer.close()
-        self.site.call(DELETE_GROUP, {"groupName": name, "removeOffset": "true"})
+        self.site.call(remoting.DELETE_GROUP, {"groupName": name, "removeOffset": "true"})
         self.losses.deleted_groups.append((name, self.model.groups.pop(name)))
 
     def try_reading(self, attempt):

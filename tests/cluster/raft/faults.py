@@ -25,12 +25,13 @@ from tests.harness.pair import (
 )
 from tests.harness.raft_group import CALM, STEADY, Group, details, raft
 
-UPDATE_GROUP, ALL_GROUPS, DELETE_GROUP, DELETE_TOPIC, LOCK, CLEAN_EXPIRED = 200, 201, 207, 215, 41, 329
 SYSTEM_ERROR, SERVICE_NOT_AVAILABLE = 1, 14
 
 
 def create_group(group, name):
-    group.call(UPDATE_GROUP, body=json.dumps({"groupName": name, "consumeEnable": True, "retryQueueNums": 1}).encode())
+    group.call(
+        remoting.UPDATE_GROUP, body=json.dumps({"groupName": name, "consumeEnable": True, "retryQueueNums": 1}).encode()
+    )
 
 
 def assert_never_diverged(group):
@@ -152,7 +153,7 @@ def behind_retention(ctx):
     start = group[1].end() // SEGMENT * SEGMENT
     wait_for(
         "segments expire",
-        lambda: group[1].call(CLEAN_EXPIRED).code == 0 and group[1].status()["log"]["min"] == start,
+        lambda: group[1].call(remoting.DELETE_EXPIRED).code == 0 and group[1].status()["log"]["min"] == start,
         every=0.2,
     )
     side_files = os.path.join(group[1].store, "plugins", "tenon.replication.raft")
@@ -305,7 +306,7 @@ def garbage(ctx):
     heartbeat_of_term_99 = frame(8, struct.pack(">9Q2B", 2, 2, 2, 99, 0, 0, 0, 0, 0, 0, 0))
     for data, words in (
         (random.Random(1).randbytes(100000), "does not speak Tenon's Raft protocol"),
-        (remoting.frame(28, {}), "does not speak Tenon's Raft protocol"),
+        (remoting.frame(remoting.RUNTIME_INFO, {}), "does not speak Tenon's Raft protocol"),
         (b"RQRF\x02" + bytes(30), "another version"),
         (heartbeat_of_term_99, "did not begin with a hello"),
         (hello(name=b"broker-b"), "another group, broker DefaultCluster/broker-a"),
@@ -336,8 +337,8 @@ def metadata(ctx):
     group.fill(40)
     away = group[group.followers()[0]]
     away.kill()
-    group.call(DELETE_GROUP, {"groupName": "Gone"})
-    group.call(DELETE_TOPIC, {"topic": TOPIC})
+    group.call(remoting.DELETE_GROUP, {"groupName": "Gone"})
+    group.call(remoting.DELETE_TOPIC, {"topic": TOPIC})
     group.create_topic(TOPIC)
     group.ledger = Ledger(TOPIC)
     group.fill(24, 300)
@@ -350,7 +351,8 @@ def metadata(ctx):
             "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}],
         }
         a = wait_for(
-            "a verdict on the lock", lambda: (r := broker.call(LOCK, body=json.dumps(body).encode())).code == 0 and r
+            "a verdict on the lock",
+            lambda: (r := broker.call(remoting.LOCK, body=json.dumps(body).encode())).code == 0 and r,
         )
         return bool(json.loads(a.body)["lockOKMQSet"])
 
@@ -371,5 +373,5 @@ def metadata(ctx):
     assert committed(successor, 0) == 2 and not lock(successor, "rival") and lock(successor, "owner")
     group.start().verify()
     for node in group.nodes.values():
-        groups = remoting.java_json(node.call(ALL_GROUPS).body.decode())["subscriptionGroupTable"]
+        groups = remoting.java_json(node.call(remoting.ALL_GROUPS).body.decode())["subscriptionGroupTable"]
         assert "Readers" in groups and "Gone" not in groups and "Other" not in node.topics()

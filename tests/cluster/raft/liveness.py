@@ -3,13 +3,14 @@
 import shutil
 import time
 
-from tests.harness import COMMAND, FULL, case, cluster, merged, remoting, wait_for
+from tests.harness import FULL, case, cluster, merged, remoting, wait_for
 from tests.harness.audit import read_all
 from tests.harness.pair import TOPIC, inject_faults, route_of, states, succeeds
 from tests.harness.proxy import Proxy
 from tests.harness.raft_group import STEADY, Group, details, raft
+from tests.harness.remoting import COMMAND, DELETE_TOPIC, ROUTE, SEND
 
-DELETE_TOPIC, TOPIC_NOT_EXIST = 215, 17
+TOPIC_NOT_EXIST = 17
 LARGE_SEGMENTS = {"storage": {"options": {"commitlog_file": "8MiB"}}}
 
 
@@ -111,7 +112,7 @@ def narrow_links(ctx):
     for link in links:
         link.narrow(2_500_000)
     with group[i].client() as c:
-        burst = [c.start(remoting.SEND, c.send_header("Burst", 0), bytes(100_000)) for _ in range(250)]
+        burst = [c.start(SEND, c.send_header("Burst", 0), bytes(100_000)) for _ in range(250)]
         group[away].start()
         group.ledger.fill(group[i], 20, 10_000)
         assert {c.wait(opaque).code for opaque in burst} == {0}
@@ -157,10 +158,7 @@ def route_without_a_majority(ctx):
     wait_for("the survivor has a route", lambda: route_of(group.namesrv) == {3: group[3].address})
     assert sum(map(len, read_all(group[3].address, TOPIC))) == 20 and route_of(group.namesrv, "Gone")
     group.start().wait_routed()
-    assert (
-        len(route_of(group.namesrv)) == 3
-        and group.namesrv.call(remoting.ROUTE, {"topic": "Gone"}).code == TOPIC_NOT_EXIST
-    )
+    assert len(route_of(group.namesrv)) == 3 and group.namesrv.call(ROUTE, {"topic": "Gone"}).code == TOPIC_NOT_EXIST
 
 
 @case("liveness-name-server-dies-after-its-response")

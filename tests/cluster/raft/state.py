@@ -7,13 +7,12 @@ import os
 import struct
 import time
 
-from tests.harness import case, merged, remoting, topic_fields, verdict, wait_for
+from tests.harness import case, merged, topic_fields, verdict, wait_for
 from tests.harness.audit import segment_path
 from tests.harness.guarded import done
 from tests.harness.pair import GROUP, TOPIC, commit, committed, inject_faults, succeeds
 from tests.harness.raft_group import PLUGIN, STEADY, Group, details, raft
-
-LOCK, UNLOCK, UPDATE_TOPICS, UPDATE_OFFSET, DELETE_TOPIC, ALL_OFFSETS = 41, 42, 18, 15, 215, 43
+from tests.harness.remoting import ALL_OFFSETS, DELETE_TOPIC, LOCK, UNLOCK, UPDATE_OFFSET, UPDATE_TOPIC, UPDATE_TOPICS
 
 
 def raft_files(node, pattern="*"):
@@ -160,7 +159,7 @@ def uncommitted_topic(ctx):
     i = group.leader()
     with group[i].client() as c:
         group.isolate(i)
-        assert c.call(remoting.UPDATE_TOPIC, topic_fields("Uncommitted")).code != 0
+        assert c.call(UPDATE_TOPIC, topic_fields("Uncommitted")).code != 0
     group.fill(4)
     group.heal()
     group.settle()
@@ -249,7 +248,7 @@ def filled_from_outside(ctx):
     group.fill(4)
     for switch in switches:
         switch("no-new-files")
-    group[1].call(remoting.UPDATE_TOPIC, topic_fields("Later"))
+    group[1].call(UPDATE_TOPIC, topic_fields("Later"))
     group[1].call(DELETE_TOPIC, {"topic": "Doomed"})
     group[1].wait_logged("No space left")
     for switch in switches:

@@ -2,12 +2,12 @@
 
 import json
 
-from tests.harness import case, wait_for
+from tests.harness import case, remoting, wait_for
 from tests.harness.pair import TOPIC
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.web import commit, committed, done
 
-RESET, DELETE_TOPIC, HA_STATUS, OFFSET_MOVED = 222, 215, 907, 21
+OFFSET_MOVED = 21
 
 
 @case("tools-ha-status-and-delete")
@@ -17,7 +17,7 @@ def ha_status_and_delete(ctx):
     leader, followers = group[group.leader()], [group[i] for i in group.followers()]
 
     def status(node):
-        return json.loads(done(node.call(HA_STATUS)).body)
+        return json.loads(done(node.call(remoting.HA_STATUS)).body)
 
     wait_for("two followers in sync", lambda: status(leader)["inSyncSlaveNums"] == 2)
     wait_for(
@@ -25,10 +25,10 @@ def ha_status_and_delete(ctx):
         lambda: all(status(f)["haClientRuntimeInfo"]["masterAddr"] == leader.address for f in followers),
     )
     assert [status(node)["master"] for node in (leader, *followers)] == [True, False, False]
-    done(followers[0].call(DELETE_TOPIC, {"topic": TOPIC}))
+    done(followers[0].call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     assert TOPIC not in leader.topics()
     for node in (leader, followers[1]):
-        done(node.call(DELETE_TOPIC, {"topic": TOPIC}))
+        done(node.call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     wait_for("the followers delete it", lambda: not any(TOPIC in f.topics() for f in followers))
 
 
@@ -44,11 +44,11 @@ def reset(ctx):
         group[old].wait_dispatched()
         done(c.pull(TOPIC, 0, 0, group="G"))
         commit(c, "G", TOPIC, 0, 3)
-        assert "replica" in group[new].call(RESET, fields).remark
-        done(c.call(RESET, fields))
+        assert "replica" in group[new].call(remoting.RESET_OFFSET, fields).remark
+        done(c.call(remoting.RESET_OFFSET, fields))
         moved = c.pull(TOPIC, 0, 2, group="G")
         assert (moved.code, moved.ext["nextBeginOffset"]) == (OFFSET_MOVED, "0")
-        done(c.call(RESET, fields))
+        done(c.call(remoting.RESET_OFFSET, fields))
     group.transfer(new)
     with group[new].client() as c:
         assert committed(c, "G", TOPIC, 1) == [0]

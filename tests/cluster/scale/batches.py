@@ -13,7 +13,7 @@ from tests.harness.grpc_site import metric
 from tests.harness.guarded import done
 from tests.harness.pop_client import Consumer, put_group
 
-TOPIC, MIB, BATCH_BYTES, LOCATE = "T", 1 << 20, 943_000, 9041
+TOPIC, MIB, BATCH_BYTES = "T", 1 << 20, 943_000
 INFLATED = "tenon_batch_inflated_bytes_total"
 BATCHES_IN_BUDGET = 5  # the last one may exceed 4 MiB
 
@@ -142,7 +142,7 @@ def busy_key(ctx):
     broker = start(ctx)
     fill(broker, guarded.batch(*[{"KEYS": "busy"}] * 2000), [0] * 3)
     wait_for("the index", lambda: int(broker.runtime()["storeIndexedOffset"]) >= broker.end())
-    records = json.loads(done(broker.call(LOCATE, {"key": "busy", "topic": TOPIC})).body)["records"]
+    records = json.loads(done(broker.call(remoting.LOCATE, {"key": "busy", "topic": TOPIC})).body)["records"]
     assert records[-1]["offset"] == 5999 and len(records) <= 3 * 65, len(records)
 
 

@@ -14,7 +14,7 @@ from tests.harness.web import done, serve
 
 QUEUES = 8
 GROUP = "consumer-group-#####"
-BUSY, MAX_OFFSET, DELETE_GROUP = 2, 30, 207
+BUSY = 2
 
 
 def fill(broker, count, queues=QUEUES):
@@ -127,7 +127,7 @@ def beyond_the_limits(ctx):
         web.until(
             "a partial rate", "topics/history", lambda r: any("out_at_least" in p for p in r["points"]), topic=topics[0]
         )
-        done(client.call(DELETE_GROUP, {"groupName": group_name(0)}))
+        done(client.call(remoting.DELETE_GROUP, {"groupName": group_name(0)}))
         findings.wait_ended(web.broker, "statistics_full")
         consume(client, [500], frames)
         assert listed() == [100]
@@ -143,7 +143,7 @@ def beyond_the_limits(ctx):
 def idle_connections(ctx):
     broker = harness.Broker(ctx, None).start()
     topics = fill(broker, 4)
-    frames = [*pulls(topics, 0), remoting.frame(MAX_OFFSET, {"topic": topics[0], "queueId": 0})]
+    frames = [*pulls(topics, 0), remoting.frame(remoting.MAX_OFFSET, {"topic": topics[0], "queueId": 0})]
     used_kb = []
     with contextlib.ExitStack() as clients:
         for count in 80, 720:

@@ -9,21 +9,11 @@ import time
 from tests import harness
 from tests.harness import case, remoting, sanitizers, topic_fields, wait_for
 from tests.harness.large_tables import QUEUES, write_tables
-from tests.harness.pop_client import (
-    NOTHING,
-    NOTIFICATION,
-    POLL,
-    Consumer,
-    lone_broker,
-    ok,
-    put_group,
-    send,
-    texts,
-    with_options,
-)
+from tests.harness.pop_client import NOTHING, POLL, Consumer, lone_broker, ok, put_group, send, texts, with_options
+from tests.harness.remoting import DELETE_GROUP, NOTIFICATION, UPDATE_OFFSET, UPDATE_TOPIC
 from tests.harness.web import Web
 
-NO_PERMISSION, DELETE_GROUP = 16, 207
+NO_PERMISSION = 16
 WINDOWS_PER_SWEEP, REQUESTS_PER_SWEEP = 256, 16
 
 
@@ -78,7 +68,7 @@ def wake_ups(ctx):
     broker = crowd.broker
     for topic in ("Fifo", "Full", "Other", "In_parts", "%RETRY%G0_In_parts", "Closed"):
         broker.create_topic(topic, 1)
-    ok(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields("Grows", 2), readQueueNums=1)))
+    ok(broker.call(UPDATE_TOPIC, dict(topic_fields("Grows", 2), readQueueNums=1)))
     crowd.park().wait_quiet()
 
     fifo = Consumer(broker, "G0", "Fifo", order="true")
@@ -131,7 +121,7 @@ def back_from_pulls(ctx):
     crowd.wait_quiet()  # which outlasts the lease
     for group in groups:
         fields = {"consumerGroup": group, "topic": "Both", "queueId": 0, "commitOffset": 2}
-        ok(broker.call(remoting.UPDATE_OFFSET, fields))
+        ok(broker.call(UPDATE_OFFSET, fields))
     assert notified.client.wait(notified.start(code=NOTIFICATION)).ext["hasMsg"] == "true"
     late.ack(*held)
     got = [texts(consumer.pop()) for consumer in (popping, notified, late)]

@@ -14,8 +14,6 @@ from tests.harness.pop_client import ok, put_group, send
 from tests.harness.proxy import Proxy
 from tests.harness.servers import NameServer
 
-ALL_TOPICS, LOCK, ALL_OFFSETS, ALL_GROUPS, DELETE_GROUP, DELETE_TOPIC = 21, 41, 43, 201, 207, 215
-
 
 class WatchedPair:
     """The replica's requests pass the proxy `requests`, and the log passes the proxy `log`."""
@@ -36,16 +34,16 @@ class WatchedPair:
 
     def wait_equal(self):
         for code, member in (
-            (ALL_TOPICS, "topicConfigTable"),
-            (ALL_GROUPS, "subscriptionGroupTable"),
-            (ALL_OFFSETS, "offsetTable"),
+            (remoting.ALL_TOPICS, "topicConfigTable"),
+            (remoting.ALL_GROUPS, "subscriptionGroupTable"),
+            (remoting.ALL_OFFSETS, "offsetTable"),
         ):
             wait_for(
                 f"the same {member}", lambda c=code, m=member: table(self.replica, c)[m] == table(self.master, c)[m]
             )
 
     def sync(self):
-        wait_for("a poll", lambda: self.replica.call(harness.COMMAND, {"verb": "sync-metadata"}).code == 0)
+        wait_for("a poll", lambda: self.replica.call(remoting.COMMAND, {"verb": "sync-metadata"}).code == 0)
 
 
 def table(broker, code):
@@ -64,7 +62,7 @@ def committed(broker, group, topic):
 def gets_lock(broker, client):
     queue = {"topic": "T0", "brokerName": "broker-a", "queueId": 0}
     body = json.dumps({"consumerGroup": "G0", "clientId": client, "mqSet": [queue]}).encode()
-    return bool(json.loads(ok(broker.call(LOCK, body=body)).body)["lockOKMQSet"])
+    return bool(json.loads(ok(broker.call(remoting.LOCK, body=body)).body)["lockOKMQSet"])
 
 
 def bytes_of_changes(ctx, groups):
@@ -75,7 +73,7 @@ def bytes_of_changes(ctx, groups):
         "commit": lambda i: ok(commit(master, "G0", "T0", i + 1)),
         "topic": lambda i: master.create_topic(f"T{i}", QUEUES + 1),
         "group": lambda i: put_group(master, f"New{i}"),
-        "deletion": lambda i: ok(master.call(DELETE_TOPIC, {"topic": f"T{i + 10}"})),
+        "deletion": lambda i: ok(master.call(remoting.DELETE_TOPIC, {"topic": f"T{i + 10}"})),
     }
     sent = {}
     for name, change in changes.items():
@@ -108,9 +106,9 @@ def change_at_random(pair, draw):
         topic, group = f"T{draw.randrange(1, 6)}", f"G{draw.randrange(1, 4)}"
         kind = draw.randrange(6)
         if kind == 0:
-            ok(master.call(DELETE_TOPIC, {"topic": topic}))
+            ok(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
         elif kind == 1:
-            ok(master.call(DELETE_GROUP, {"groupName": group, "cleanOffset": "true"}))
+            ok(master.call(remoting.DELETE_GROUP, {"groupName": group, "cleanOffset": "true"}))
         else:
             master.create_topic(topic, draw.randrange(1, 9))
             put_group(master, group, retryMaxTimes=draw.randrange(99))
@@ -125,7 +123,7 @@ def same_state(ctx):
     master, replica = pair.master, pair.replica
     with replica.client() as c:
         c.pull("T0", 0, 0, group="OnlyHere")
-    assert "OnlyHere" in table(replica, ALL_GROUPS)["subscriptionGroupTable"]
+    assert "OnlyHere" in table(replica, remoting.ALL_GROUPS)["subscriptionGroupTable"]
     change_at_random(pair, draw)
     pair.wait_equal()
 
@@ -138,11 +136,11 @@ def same_state(ctx):
     change_at_random(pair, draw)
     pair.wait_equal()
     pair.sync()
-    tables = [table(replica, code) for code in (ALL_TOPICS, ALL_GROUPS)]
+    tables = [table(replica, code) for code in (remoting.ALL_TOPICS, remoting.ALL_GROUPS)]
     replica.kill()
     master.kill()
     replica.start()
-    assert [table(replica, code) for code in (ALL_TOPICS, ALL_GROUPS)] == tables
+    assert [table(replica, code) for code in (remoting.ALL_TOPICS, remoting.ALL_GROUPS)] == tables
     master.start()
     wait_state(replica, "in-sync")
     pair.sync()
@@ -154,7 +152,7 @@ def same_state(ctx):
         assert group != 15 or gets_lock(master, "first")
     change_at_random(pair, draw)
     pair.sync()
-    assert "T0@G10" not in table(replica, ALL_OFFSETS)["offsetTable"]
+    assert "T0@G10" not in table(replica, remoting.ALL_OFFSETS)["offsetTable"]
     pair.log.heal()
     pair.wait_equal()
     master.kill()
@@ -175,7 +173,7 @@ def re_created_topic(ctx):
     wait_for("the old message", lambda: read() == [b"a"])
     pair.log.partition()
     send(pair.master, "b", "T0")
-    ok(pair.master.call(DELETE_TOPIC, {"topic": "T0"}))
+    ok(pair.master.call(remoting.DELETE_TOPIC, {"topic": "T0"}))
     pair.master.create_topic("T0")
     send(pair.master, "c", "T0")
     pair.sync()

@@ -16,7 +16,7 @@ from tests.harness import case, cluster, merged, remoting, wait_for
 from tests.harness.pair import TOPIC, succeeds
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
-END_TRANSACTION, RECALL, COMMIT, ROLLBACK = 37, 370, 8, 12
+COMMIT, ROLLBACK = 8, 12
 N, BODY = 50, bytes(16_000)
 SLACK = 6 << 20  # for read-ahead and the last segments; each log grows by 14 MB or more
 COMPARED = 16 << 20  # a replica compares so much with each new master, which warms the cache
@@ -245,7 +245,7 @@ def missed_roll(ctx):
         recalled, *_ = load.send([{"TIMER_DELAY_SEC": 1200}] * 200, b"later")
         load.due += [f"key-{n}" for n in range(2, 201)]
         with broker.client() as c:
-            assert c.call(RECALL, {"topic": TOPIC, "recallHandle": recalled.ext["recallHandle"]}).code == 0
+            assert c.call(remoting.RECALL, {"topic": TOPIC, "recallHandle": recalled.ext["recallHandle"]}).code == 0
         getattr(broker, end)()
         setup.set_clock("hour-ahead")
         broker.start()
@@ -262,7 +262,7 @@ def pending_transaction(ctx):
     def decide(half, number, outcome):
         fields = {"producerGroup": "raw-producer", "commitOrRollback": outcome, "msgId": f"key-{number}"}
         fields |= {"tranStateTableOffset": half.ext["queueOffset"], "commitLogOffset": int(half.ext["msgId"][-16:], 16)}
-        return END_TRANSACTION, fields
+        return remoting.END_TRANSACTION, fields
 
     def cost(count):
         with broker.client() as c:

@@ -16,11 +16,12 @@ from tests.harness.findings import wait_ended, wait_found, wait_sound
 from tests.harness.guarded import refused
 from tests.harness.pair import MODES, SEGMENT, TOPIC, Pair, inject_faults, problem, states, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
+from tests.harness.remoting import DELETE_TOPIC, MAX_OFFSET, PULL, READ_LOG_RANGE
 from tests.harness.setups import wait_position_stored
 from tests.harness.web import Web
 
 runner.CASES.clear()  # those of secured_groups
-READ_LOG_RANGE, DELETE_TOPIC, SYSTEM_ERROR, SERVICE_NOT_AVAILABLE = 9020, 215, 1, 14
+SYSTEM_ERROR, SERVICE_NOT_AVAILABLE = 1, 14
 WRITTEN = int(time.time()) - 3600
 BODY, QUEUE_OFFSET = 200, 27  # in a record
 NO_SCRUB = {
@@ -216,7 +217,7 @@ def alone(ctx):
     ) == bad.offset
     assert "is damaged" in pull(broker, bad).remark and pull(broker, after).code == 0
     filtered = broker.call(
-        remoting.PULL,
+        PULL,
         {
             "consumerGroup": "TOOLS_CONSUMER",
             "topic": TOPIC,
@@ -426,7 +427,7 @@ def pending(ctx):
     wait_delivered(b"ce")
     broker.wait_logged("scheduled message waits until")
     with broker.client() as c:
-        wait_for("the stand-ins wait again", lambda: c.offset(remoting.MAX_OFFSET, "SCHEDULE_TOPIC_XXXX", 0) > 2)
+        wait_for("the stand-ins wait again", lambda: c.offset(MAX_OFFSET, "SCHEDULE_TOPIC_XXXX", 0) > 2)
     broker.kill()
     flip_three()
     broker.start()

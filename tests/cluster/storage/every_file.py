@@ -17,8 +17,9 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import arguments, case, remoting, runner
+from tests.harness import arguments, case, runner
 from tests.harness.pop_client import Consumer, ok, put_group
+from tests.harness.remoting import ALL_GROUPS, MAX_OFFSET, QUERY_OFFSET, UPDATE_OFFSET
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 from tests.harness.workload import BUSY, Workload, eventually, expect
 
@@ -64,7 +65,6 @@ ENDINGS = ("killed", "stopped")
 LATE, COMMITTED = "Late", 17  # a topic and group, and an offset, that the older copies lack
 OLDER = 3  # the offset that they have
 QUEUE = {"consumerGroup": "Rejecting", "topic": BUSY, "queueId": 0}
-ALL_GROUPS = 201
 
 
 def damaged(content, older, damage, rng):
@@ -126,18 +126,16 @@ class Bench:
             self.workload.send_each_kind(master, rng, quiet_too and i < 2)
         # The seed picks the queues, and a start takes an offset beyond the end for a sign of lost messages.
         with master.client() as c:
-            while c.offset(remoting.MAX_OFFSET, BUSY, QUEUE["queueId"]) < offset:
+            while c.offset(MAX_OFFSET, BUSY, QUEUE["queueId"]) < offset:
                 self.workload.send_each_kind(master, rng, quiet_too=False)
         consumer = Consumer(master, "Popping", BUSY)
         self.workload.pop_on(consumer)
         consumer.close()
-        ok(master.call(remoting.UPDATE_OFFSET, dict(QUEUE, commitOffset=offset)))
+        ok(master.call(UPDATE_OFFSET, dict(QUEUE, commitOffset=offset)))
         self.setup.settle()
         harness.wait_for(
             "all have the offset",
-            lambda: all(
-                n.call(remoting.QUERY_OFFSET, QUEUE).ext.get("offset") == str(offset) for n in self.setup.nodes
-            ),
+            lambda: all(n.call(QUERY_OFFSET, QUEUE).ext.get("offset") == str(offset) for n in self.setup.nodes),
         )
         for n in self.setup.nodes:  # until then only a record's body has a check
             end = n.end()
@@ -218,7 +216,7 @@ class Bench:
         for i, n in enumerate(self.setup.nodes, 1):
             expect(LATE in n.topics(), f"node {i} lacks a topic")
             expect(f'"{LATE}"'.encode() in n.call(ALL_GROUPS).body, f"node {i} lacks a group")
-            a = n.call(remoting.QUERY_OFFSET, QUEUE)
+            a = n.call(QUERY_OFFSET, QUEUE)
             expect(a.ext.get("offset") == str(offset), f"node {i} has the offset {a.ext} {a.remark}, not {offset}")
 
 

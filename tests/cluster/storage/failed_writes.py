@@ -9,12 +9,11 @@ import pathlib
 import sys
 
 from tests import harness
-from tests.harness import GONE, Broker, case, disk_image
+from tests.harness import GONE, Broker, case, disk_image, remoting
 from tests.harness.audit import Ledger, audit, wait_entry_written
 from tests.harness.pair import inject_faults
 from tests.harness.raft_group import PLUGIN, Group
 
-UPDATE_GROUP = 200
 SLOW_FLUSH = {"flush": "async", "flush_interval": "60s", "queue_flush_interval": "60s"}
 
 
@@ -69,7 +68,7 @@ def raft_changes(ctx, kind):
     bodies = max(pathlib.Path(node.store, "plugins", PLUGIN).glob("*.bodies"))
 
     def create_group():
-        return node.call(UPDATE_GROUP, body=json.dumps({"groupName": f"G{next(numbers)}"}).encode()).code
+        return node.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": f"G{next(numbers)}"}).encode()).code
 
     reserve_blocks(bodies)
     while -bodies.stat().st_size % disk_image.PAGE > 150:  # until the next change reaches a new page

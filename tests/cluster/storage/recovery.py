@@ -19,7 +19,7 @@ from tests.harness.pop_client import ok
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.setups import wait_position_stored
 
-QUIET, ENTRY_BYTES, DELETE_TOPIC = "Quiet", 20, 215
+QUIET, ENTRY_BYTES = "Quiet", 20
 # Nothing reaches the disk because time has passed.
 NO_ROUNDS = dict.fromkeys(("flush_interval", "flush_thorough", "queue_flush_interval", "queue_flush_thorough"), "1h")
 
@@ -178,7 +178,7 @@ def created_again(ctx, length):
     old.fill(pair.master, 20)
     pair.settle().slave.stop()
     old.fill(pair.master, 4)
-    ok(pair.master.call(DELETE_TOPIC, {"topic": QUIET}))
+    ok(pair.master.call(remoting.DELETE_TOPIC, {"topic": QUIET}))
     pair.master.create_topic(QUIET, 2)
     new.fill(pair.master, 3 if length == "shorter" else 30)
 
@@ -205,7 +205,7 @@ def deleted_while_away(ctx):
     pair.fill(4)
     wait_for("the master knows its slave", lambda: remembers(pair.master, pair.slave))
     pair.settle().slave.stop()
-    ok(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
+    ok(pair.master.call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     pair.master.stop()
     groups = [{"groupName": f"G{i}", "subscriptionDataSet": []} for i in range(5)]
     ok(

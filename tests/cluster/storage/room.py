@@ -9,7 +9,7 @@ import re
 import sys
 import time
 
-from tests.harness import Broker, case, main, remoting, tool, wait_for
+from tests.harness import Broker, case, main, tool, wait_for
 from tests.harness.audit import Ledger, audit, segment_path, segments
 from tests.harness.disk_image import KINDS, Disk, files_in, opened
 from tests.harness.findings import wait_ended, wait_found
@@ -28,9 +28,9 @@ from tests.harness.pair import (
     wait_state,
 )
 from tests.harness.raft_group import BRISK, PLUGIN, STEADY, Group, details, raft
+from tests.harness.remoting import LOCK, SEND, UPDATE_OFFSET
 from tests.harness.setups import wait_position_stored
 
-LOCK = 41
 FORCING = {
     "retention": {
         "round_ms": 100,
@@ -175,9 +175,7 @@ def cost(ctx):
     ledger.fill(broker, 40, 20000)
     commit(broker, 0, 5)
     assert (
-        broker.call(
-            remoting.UPDATE_OFFSET, {"consumerGroup": "Quick", "topic": TOPIC, "queueId": 0, "commitOffset": 40}
-        ).code
+        broker.call(UPDATE_OFFSET, {"consumerGroup": "Quick", "topic": TOPIC, "queueId": 0, "commitOffset": 40}).code
         == 0
     )
     switch("disk-full")
@@ -374,7 +372,7 @@ def uncommitted_tail(ctx):
     with leader.client() as c:
         for queue in (0, 3):
             end, last = leader.end(), details(leader)["last_index"]
-            c.start(remoting.SEND, c.send_header(TOPIC, queue, {"KEYS": "tail"}), b"tail")
+            c.start(SEND, c.send_header(TOPIC, queue, {"KEYS": "tail"}), b"tail")
             wait_for(
                 "the record is proposed",
                 lambda end=end, last=last: leader.end() > end and details(leader)["last_index"] != last,

@@ -13,10 +13,10 @@ from tests import harness
 from tests.harness import HANG, Broker, case, cluster, remoting, topic_fields, wait_for
 from tests.harness.lite_client import NAME, Subscriber, put_parent, with_lite
 from tests.harness.pair import believe_clock, fails, inject_faults
-from tests.harness.pop_client import DEAD_LETTER, PEEK, POLL, Consumer, numbers, ok, send
-from tests.harness.web import SEND_BACK, Web, consumed, give_up
+from tests.harness.pop_client import POLL, Consumer, numbers, ok, send
+from tests.harness.web import Web, consumed, give_up
 
-SEARCH, TOPIC_STATS, RESET, PARKING_PROBE, BLOCKING_PROBE, LOCATE = 29, 202, 222, 7001, 7002, 9041
+PARKING_PROBE, BLOCKING_PROBE = 7001, 7002
 REASON = "the bucket is on fire"
 
 
@@ -93,10 +93,14 @@ class Rig:
                 remoting.QUERY,
                 {"topic": "Slow", "key": "k3", "maxNum": 8, "beginTimestamp": 0, "endTimestamp": 1 << 62},
             ),
-            "time": start(SEARCH, {**queue, "timestamp": 1 << 60, "boundaryType": "lower"}),
+            "time": start(remoting.SEARCH_OFFSET, {**queue, "timestamp": 1 << 60, "boundaryType": "lower"}),
             "earliest": start(remoting.EARLIEST_TIME, queue),
-            "reset": start(RESET, {"topic": "Slow", "group": "Reset", "timestamp": 1, "isForce": "true"}),
-            "retry": start(SEND_BACK, {"group": "Retries", "offset": position(self.slow[4]), "delayLevel": -1}),
+            "reset": start(
+                remoting.RESET_OFFSET, {"topic": "Slow", "group": "Reset", "timestamp": 1, "isForce": "true"}
+            ),
+            "retry": start(
+                remoting.SEND_BACK, {"group": "Retries", "offset": position(self.slow[4]), "delayLevel": -1}
+            ),
         }
 
     def finish_reads(self, reads):
@@ -146,9 +150,9 @@ def blocking(ctx):
     handle = burier.take(1)[0].props["POP_CK"]
     rig.switch("hold")
     rounds, pop = [rig.start_reads() for _ in range(3)], popper.start(poll=POLL)
-    burial = burier.client.start(DEAD_LETTER, {**burier.names, "queueId": 0, "offset": 0, "extraInfo": handle})
+    burial = burier.client.start(remoting.DEAD_LETTER, {**burier.names, "queueId": 0, "offset": 0, "extraInfo": handle})
     rig.await_misses(3 * 8 + 2)
-    peeked = Consumer(rig.broker, "Peeker", "Slow").ask(code=PEEK)
+    peeked = Consumer(rig.broker, "Peeker", "Slow").ask(code=remoting.PEEK)
     assert "still being loaded" in peeked.remark and peeked.ext["errorCause"] == "still_loading", peeked
     rig.others_go_on()
     assert not rig.web.scrape().all("tenon_consumer_lag_seconds", consumer_group="Reset")
@@ -242,8 +246,8 @@ def failures(ctx):
             )
         a = Consumer(rig.broker, "-".join(switches), "Slow").ask(poll=POLL)
         assert a.code == 1 and REASON in a.remark, (switches, a.code, a.remark)
-        ok(rig.client.call(TOPIC_STATS, {"topic": "Slow"}))
-        traced = rig.client.call(LOCATE, {"key": rig.slow[1].ext["msgId"]})
+        ok(rig.client.call(remoting.TOPIC_STATS, {"topic": "Slow"}))
+        traced = rig.client.call(remoting.LOCATE, {"key": rig.slow[1].ext["msgId"]})
         assert REASON in (traced.remark or traced.body.decode()), switches
         scrape = rig.web.scrape()
         assert scrape.one("rocketmq_consumer_lag_messages", consumer_group="Reset") == 7 and not scrape.all(
@@ -263,7 +267,7 @@ def never(ctx):
     popper = Consumer(rig.broker, "G", "Slow")
     rig.switch("hold")
     reads, pop = rig.start_reads(), popper.start(poll=POLL)
-    ok(rig.broker.call(TOPIC_STATS, {"topic": "Slow"}))
+    ok(rig.broker.call(remoting.TOPIC_STATS, {"topic": "Slow"}))
     for a in [
         Consumer(rig.broker, "Hasty", "Slow").ask(),
         *map(rig.client.wait, reads.values()),

@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 from tests import harness
-from tests.harness import HANG, Broker, case, cluster, toml, wait_for
+from tests.harness import HANG, Broker, case, cluster, remoting, toml, wait_for
 from tests.harness.audit import Ledger, segments
 from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, expire_all_but_the_last_segment, fails, succeeds
 from tests.harness.raft_group import STEADY, Group
@@ -53,7 +53,7 @@ def two_wrappers(ctx):
         "the outer one has copied",
         lambda: list(copies(outer)) == [0, SEGMENT] and "cannot be archived" in broker.output(),
     )
-    assert broker.call(329).code == 0 and segments(broker.store)[0] == 0
+    assert broker.call(remoting.DELETE_EXPIRED).code == 0 and segments(broker.store)[0] == 0
     os.rmdir(os.path.join(inner, ".draft"))
     assert expire_all_but_the_last_segment(broker) == 2 * SEGMENT
     assert copies(inner) == copies(outer)
@@ -74,7 +74,7 @@ def under_raft(ctx):
     group.settle()
     for i in (1, 3):
         expire_all_but_the_last_segment(group[i])
-    assert group[2].call(329).code == 0 and group[2].status()["log"]["min"] == 0
+    assert group[2].call(remoting.DELETE_EXPIRED).code == 0 and group[2].status()["log"]["min"] == 0
     os.rmdir(os.path.join(directories[2], ".draft"))
     expire_all_but_the_last_segment(group[2])
     assert list(copies(directories[1])) == [0, SEGMENT] and copies(directories[1]) == copies(directories[2]) == copies(

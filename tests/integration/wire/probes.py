@@ -60,7 +60,7 @@ def send_fields(code, topic, properties, sys_flag=0, batch=False):
 
 
 def send(t, topic, body=b"m", sys_flag=0, **properties):
-    return t.must(310, body, **send_fields(310, topic, properties, sys_flag)).ext
+    return t.must(remoting.SEND, body, **send_fields(remoting.SEND, topic, properties, sys_flag)).ext
 
 
 def position(message_id):
@@ -68,47 +68,49 @@ def position(message_id):
 
 
 def dispatched(t):
-    cluster.wait_for("dispatch", lambda: not values(t.must(28), "body.table.dispatchBehindBytes"), every=0.002)
+    cluster.wait_for(
+        "dispatch", lambda: not values(t.must(remoting.RUNTIME_INFO), "body.table.dispatchBehindBytes"), every=0.002
+    )
 
 
 def length(t, topic, queue=1):
     dispatched(t)
-    return int(t.call(30, topic=topic, queueId=queue).ext.get("offset", 0))
+    return int(t.call(remoting.MAX_OFFSET, topic=topic, queueId=queue).ext.get("offset", 0))
 
 
 def progress(t, group):
-    return values(t.call(14, consumerGroup=group, **QUEUE), "ext.offset")
+    return values(t.call(remoting.QUERY_OFFSET, consumerGroup=group, **QUEUE), "ext.offset")
 
 
 def make_group(t, name=None, offset=None):
-    t.must(200, {"groupName": name or t.name})
+    t.must(remoting.UPDATE_GROUP, {"groupName": name or t.name})
     if offset:
-        t.must(15, consumerGroup=name or t.name, commitOffset=offset, **QUEUE)
+        t.must(remoting.UPDATE_OFFSET, consumerGroup=name or t.name, commitOffset=offset, **QUEUE)
 
 
 def prepare(t, version):
     """What all probes share."""
     for topic in ("Read", "Sent", "Committed"):
-        t.must(17, **topic_fields(topic))
+        t.must(remoting.UPDATE_TOPIC, **topic_fields(topic))
     t.site.ids = [send(t, "Read", b"m%d" % i, TAGS=tag, KEYS="key")["msgId"] for i, tag in enumerate("ABA")]
     dispatched(t)
     make_group(t, "Readers", 2)
     make_group(t, "Pullers")
-    t.must(17, **topic_fields("Units", topicSysFlag=1))
-    t.must(17, **topic_fields("UnitReaders", topicSysFlag=2))
-    t.must(100, namesrv=True, namespace="Space", key="key", value="value")
+    t.must(remoting.UPDATE_TOPIC, **topic_fields("Units", topicSysFlag=1))
+    t.must(remoting.UPDATE_TOPIC, **topic_fields("UnitReaders", topicSysFlag=2))
+    t.must(remoting.PUT_KV, namesrv=True, namespace="Space", key="key", value="value")
     if version != OLD:
-        t.must(17, **topic_fields("Parent", attributes="+message.type=LITE"))
+        t.must(remoting.UPDATE_TOPIC, **topic_fields("Parent", attributes="+message.type=LITE"))
         send(t, "Parent", b"lite", __LITE_TOPIC="child")
         dispatched(t)
-    cluster.wait_for("routes", lambda: t.call(105, namesrv=True, topic="UnitReaders").code == 0)
+    cluster.wait_for("routes", lambda: t.call(remoting.ROUTE, namesrv=True, topic="UnitReaders").code == 0)
 
 
 # --- sending
 
 
 def stored(t, response):
-    found = [t.must(33, topic="Sent", offset=position(i)) for i in response.ext["msgId"].split(",")]
+    found = [t.must(remoting.VIEW, topic="Sent", offset=position(i)) for i in response.ext["msgId"].split(",")]
     return [
         [r.topic, r.queue, r.flag, r.reconsume, r.stored_body.decode(), r.props.get("TAGS")]
         for frame in found
@@ -155,7 +157,7 @@ def resume_check(t, code):
 
 @probe(324, 325)
 def reply(t, code):
-    t.must(34, {"clientID": t.name, "producerDataSet": [{"groupName": "Senders"}]})
+    t.must(remoting.HEARTBEAT, {"clientID": t.name, "producerDataSet": [{"groupName": "Senders"}]})
     t.ask(code, b"m", **send_fields(code, "Sent", {"REPLY_TO_CLIENT": t.name, "CORRELATION_ID": "1"}))
     return [[frame.body.decode(), *values(frame, "ext.topic", "ext.flag")] for frame in t.told]
 
@@ -189,7 +191,7 @@ def heartbeat_body(t, model="CLUSTERING"):
 
 
 def join(t):
-    t.must(34, heartbeat_body(t))
+    t.must(remoting.HEARTBEAT, heartbeat_body(t))
 
 
 def pull_fields(group, **more):
@@ -200,9 +202,13 @@ def pull_fields(group, **more):
 @probe(34)
 def heartbeat(t, code):
     t.ask(code, heartbeat_body(t, "BROADCASTING"))
-    member = values(t.call(203, consumerGroup=t.name), "*.clientId", "body.consume*", "*.messageModel")
-    pulled = values(t.call(11, **pull_fields(t.name)), "message") if len(member) == 4 else []
-    return pulled and member + pulled + values(t.call(204, producerGroup=t.name), "*.clientId")
+    member = values(
+        t.call(remoting.CONSUMER_CONNECTIONS, consumerGroup=t.name), "*.clientId", "body.consume*", "*.messageModel"
+    )
+    pulled = values(t.call(remoting.PULL, **pull_fields(t.name)), "message") if len(member) == 4 else []
+    return pulled and member + pulled + values(
+        t.call(remoting.PRODUCER_CONNECTIONS, producerGroup=t.name), "*.clientId"
+    )
 
 
 @probe(35)
@@ -224,7 +230,7 @@ def lock_body(t, client):
 
 
 def can_lock(t, client):
-    return bool(document(t.call(41, lock_body(t, client)).body or b"{}").get("lockOKMQSet"))
+    return bool(document(t.call(remoting.LOCK, lock_body(t, client)).body or b"{}").get("lockOKMQSet"))
 
 
 @probe(41)
@@ -300,7 +306,7 @@ def commit_offset(t, code):
 @probe(222)
 def reset(t, code):
     make_group(t, offset=2)
-    t.must(15, consumerGroup=t.name, topic="Read", queueId=0, commitOffset=0)
+    t.must(remoting.UPDATE_OFFSET, consumerGroup=t.name, topic="Read", queueId=0, commitOffset=0)
     join(t)
     response = t.ask(code, topic="Read", group=t.name, timestamp=-1, isForce=True, queueId=-1)
     t.members = {member for member in t.members if not member.startswith("told.")}  # it may come later
@@ -318,7 +324,7 @@ def pop_fields(t, **more):
 def popped_in_order(t):
     """The time of a pop of the first message. Java moves the offset of such a pop before it confirms an ack."""
     make_group(t)
-    return int(t.must(200050, **pop_fields(t, order=True)).ext["popTime"])
+    return int(t.must(remoting.POP, **pop_fields(t, order=True)).ext["popTime"])
 
 
 def receipt(t):
@@ -326,7 +332,7 @@ def receipt(t):
 
 
 def next_in_order(t):
-    return values(t.call(200050, **pop_fields(t, order=True)), "message")
+    return values(t.call(remoting.POP, **pop_fields(t, order=True)), "message")
 
 
 @probe(200050, only=NEW)
@@ -381,11 +387,13 @@ def broadcast_assignment(t, code):
 def request_mode(t, code):
     make_group(t)
     t.ask(code, dict(topic="Read", consumerGroup=t.name, mode="POP", popShareQueueNum=2))
-    mode = document(t.must(402).body)["messageRequestModeMap"].get("Read", {}).get(t.name, {})
+    mode = document(t.must(remoting.ALL_MODES).body)["messageRequestModeMap"].get("Read", {}).get(t.name, {})
     return mode.get("mode") == "POP" and ["POP", max(mode["popShareQueueNum"], 0)]
 
 
-question(402, only=NEW, given=lambda t: t.must(401, dict(topic="Sent", consumerGroup="Pullers", mode="POP")))
+question(
+    402, only=NEW, given=lambda t: t.must(remoting.SET_MODE, dict(topic="Sent", consumerGroup="Pullers", mode="POP"))
+)
 question(200052, "message", only=NEW, consumerGroup="Readers", maxMsgNums=8, **QUEUE)
 question(200055, only=NEW, consumerGroup="Readers", **QUEUE)
 
@@ -393,7 +401,7 @@ question(200055, only=NEW, consumerGroup="Readers", **QUEUE)
 
 
 def lite_body(t):
-    t.must(200, {"groupName": t.name, "attributes": {"+lite.bind.topic": "Parent"}})
+    t.must(remoting.UPDATE_GROUP, {"groupName": t.name, "attributes": {"+lite.bind.topic": "Parent"}})
     names = dict(clientId=t.name, group=t.name, topic="Parent", liteTopicSet=["child"])
     return {
         "subscriptionSet": [dict(action="PARTIAL_ADD", offsetOption=dict(type="OFFSET", value=0), version=1, **names)]
@@ -401,13 +409,16 @@ def lite_body(t):
 
 
 def subscribe_lite(t):
-    t.must(200071, lite_body(t))
+    t.must(remoting.LITE_SUBSCRIPTIONS, lite_body(t))
 
 
 @probe(200071, only=NEW)
 def lite_subscription(t, code):
     t.ask(code, lite_body(t))
-    return values(t.call(200077, parentTopic="Parent", group=t.name, clientId=t.name, maxCount=9), "*.liteTopicCount")
+    return values(
+        t.call(remoting.LITE_CLIENT_INFO, parentTopic="Parent", group=t.name, clientId=t.name, maxCount=9),
+        "*.liteTopicCount",
+    )
 
 
 @probe(200070, only=NEW)
@@ -458,7 +469,7 @@ def create_topics(t, code):
 
 @probe(215)
 def delete_topic(t, code):
-    t.must(17, **topic_fields(t.name))
+    t.must(remoting.UPDATE_TOPIC, **topic_fields(t.name))
     t.ask(code, topic=t.name)
     return not own_topic(t)
 
@@ -485,7 +496,7 @@ def create_groups(t, code):
 
 @probe(207)
 def delete_group(t, code):
-    t.must(200, dict(groupName=t.name, retryMaxTimes=3))
+    t.must(remoting.UPDATE_GROUP, dict(groupName=t.name, retryMaxTimes=3))
     t.ask(code, groupName=t.name, cleanOffset=True)
     return not own_group(t)
 
@@ -529,11 +540,13 @@ def registration(t):
 
 
 def register(t):
-    t.must(103, **registration(t))
+    t.must(remoting.REGISTER_BROKER, **registration(t))
 
 
 def route(t, topic=None):
-    return values(t.call(105, namesrv=True, topic=topic or t.name), "*.cluster", "*.brokerName", "*Nums", "*.perm")
+    return values(
+        t.call(remoting.ROUTE, namesrv=True, topic=topic or t.name), "*.cluster", "*.brokerName", "*Nums", "*.perm"
+    )
 
 
 @probe(103)
@@ -589,7 +602,7 @@ def register_topic(t, code):
 
 
 def own_value(t):
-    return values(t.call(101, namesrv=True, namespace="Others", key=t.name), "ext.value")
+    return values(t.call(remoting.GET_KV, namesrv=True, namespace="Others", key=t.name), "ext.value")
 
 
 @probe(100)
@@ -600,7 +613,7 @@ def put_value(t, code):
 
 @probe(102)
 def delete_value(t, code):
-    t.must(100, namesrv=True, namespace="Others", key=t.name, value="value")
+    t.must(remoting.PUT_KV, namesrv=True, namespace="Others", key=t.name, value="value")
     t.ask(code, namesrv=True, namespace="Others", key=t.name)
     return not own_value(t)
 
@@ -642,48 +655,48 @@ def acl_in(response):
 @probe(3001, only=NEW, accounts=True)
 def create_user(t, code):
     t.ask(code, **user_request(t))
-    return user_in(t.call(3004, username=t.name))
+    return user_in(t.call(remoting.GET_USER, username=t.name))
 
 
 @probe(3002, only=NEW, accounts=True)
 def update_user(t, code):
-    t.must(3001, **user_request(t))
+    t.must(remoting.CREATE_USER, **user_request(t))
     t.ask(code, **user_request(t, userStatus="disable"))
-    return "userStatus=disable" in user_in(t.call(3004, username=t.name))
+    return "userStatus=disable" in user_in(t.call(remoting.GET_USER, username=t.name))
 
 
 @probe(3003, only=NEW, accounts=True)
 def delete_user(t, code):
-    t.must(3001, **user_request(t))
+    t.must(remoting.CREATE_USER, **user_request(t))
     t.ask(code, username=t.name)
-    return not user_in(t.call(3004, username=t.name))
+    return not user_in(t.call(remoting.GET_USER, username=t.name))
 
 
 @probe(3004, 3005, only=NEW, accounts=True)
 def read_user(t, code):
-    t.must(3001, **user_request(t))
+    t.must(remoting.CREATE_USER, **user_request(t))
     return t.name.encode() in t.ask(code, **{"username" if code == 3004 else "filter": t.name}).body
 
 
 @probe(3006, 3007, only=NEW, accounts=True)
 def put_acl(t, code):
-    t.must(3001, **user_request(t))
+    t.must(remoting.CREATE_USER, **user_request(t))
     t.ask(code, **acl_request(t))
-    return acl_in(t.call(3009, subject="User:" + t.name))
+    return acl_in(t.call(remoting.GET_ACL, subject="User:" + t.name))
 
 
 @probe(3008, only=NEW, accounts=True)
 def delete_acl(t, code):
-    t.must(3001, **user_request(t))
-    t.must(3006, **acl_request(t))
+    t.must(remoting.CREATE_USER, **user_request(t))
+    t.must(remoting.CREATE_ACL, **acl_request(t))
     t.ask(code, subject="User:" + t.name, policyType="Custom", resource="Topic:Read")
-    return not acl_in(t.call(3009, subject="User:" + t.name))
+    return not acl_in(t.call(remoting.GET_ACL, subject="User:" + t.name))
 
 
 @probe(3009, 3010, only=NEW, accounts=True)
 def read_acl(t, code):
-    t.must(3001, **user_request(t))
-    t.must(3006, **acl_request(t))
+    t.must(remoting.CREATE_USER, **user_request(t))
+    t.must(remoting.CREATE_ACL, **acl_request(t))
     return t.name.encode() in t.ask(code, **{"subject" if code == 3009 else "subjectFilter": "User:" + t.name}).body
 
 
@@ -693,20 +706,20 @@ def account_fields(t):
 
 
 def has_account(t):
-    return json.dumps(t.name).encode() in t.call(54).body
+    return json.dumps(t.name).encode() in t.call(remoting.ALL_ACCOUNTS).body
 
 
 @probe(50, only=OLD, accounts=True)
 def put_account(t, code):
     t.ask(code, **account_fields(t))
     made = has_account(t)
-    t.call(51, accessKey=t.name)
+    t.call(remoting.DELETE_ACCOUNT, accessKey=t.name)
     return made
 
 
 @probe(51, only=OLD, accounts=True)
 def delete_account(t, code):
-    t.must(50, **account_fields(t))
+    t.must(remoting.PUT_ACCOUNT, **account_fields(t))
     t.ask(code, accessKey=t.name)
     return not has_account(t)
 
@@ -721,4 +734,4 @@ def read_accounts(t, code):
 def white_addresses(t, code):
     t.must(code, globalWhiteAddrs="127.0.0.1")
     t.ask(code, globalWhiteAddrs="127.0.0.1,127.0.0.2")
-    return b"127.0.0.2" in t.call(54).body
+    return b"127.0.0.2" in t.call(remoting.ALL_ACCOUNTS).body

@@ -15,11 +15,11 @@ from tests.harness.admin_tool import mqadmin
 from tests.harness.certificates import authority, issue
 from tests.harness.clients import write_messages
 from tests.harness.cluster import free_port, wait_for
+from tests.harness.remoting import BROKER_CONSUME_STATS, TOPICS_OF_GROUP, VIEW
 from tests.harness.runner import case
 from tests.interop.lib import balancer
 from tests.interop.lib import messages as msg
 
-QUERY_TOPICS_OF_GROUP, BROKER_CONSUME_STATS = 343, 317
 RELAXED = "[threads]\nfast_failure = false\n"
 
 
@@ -171,13 +171,9 @@ def every_response(ctx):
             record = c.read_queue("T", queue)[0]
             assert (record.store_host, record.msg_id, record.body) == (address, sent.ext["msgId"], b"body")
             assert record.born_host.split(":")[0] == born[side]
-            assert [r.raw for r in remoting.records(c.call(remoting.VIEW, {"offset": record.physical}).body)] == [
-                record.raw
-            ]
+            assert [r.raw for r in remoting.records(c.call(VIEW, {"offset": record.physical}).body)] == [record.raw]
             assert [r.raw for r in wait_for("the key index", lambda: c.query("T", side)[1])] == [record.raw]  # noqa: B023
-            assert (
-                remoting.java_json(c.call(QUERY_TOPICS_OF_GROUP, {"group": "g"}).body.decode())["brokerAddr"] == address
-            )
+            assert remoting.java_json(c.call(TOPICS_OF_GROUP, {"group": "g"}).body.decode())["brokerAddr"] == address
             assert f'"brokerAddr":"{address}"'.encode() in c.call(BROKER_CONSUME_STATS).body
         assert [(b["address"], b["up"]) for b in tool(site.namesrv[side], "cluster", "status")["brokers"]] == [
             (address, True)

@@ -16,7 +16,6 @@ from .way_back import batch_part
 
 JAVA = ["mappedFileSizeCommitLog=4096", "mappedFileSizeConsumeQueue=2000", "mapperFileSizeBatchConsumeQueue=368", "maxHashSlotNum=200", "maxIndexNum=800", "fileReservedTime=87600",
         "diskMaxUsedSpaceRatio=95", "cleanFileForciblyEnable=false", "timerWheelEnable=false"]
-SEND_BACK, SEARCH_OFFSET = 36, 29
 QUEUES = [("Batches", 0), ("Batches", 1), ("Batches", 2), ("Mixed", 0), ("Unused", 0)]
 
 
@@ -51,13 +50,13 @@ def answers(c, queues):
         out[where, "bounds"] = low, high = c.offset(remoting.MIN_OFFSET, *where), c.offset(remoting.MAX_OFFSET, *where)
         records = c.read_queue(*where)
         out[where, "records"] = [r.raw for r in records]
-        out[where, "times"] = [c.offset(SEARCH_OFFSET, *where, timestamp=r.stored) for r in records if "INNER_NUM" in r.props]
+        out[where, "times"] = [c.offset(remoting.SEARCH_OFFSET, *where, timestamp=r.stored) for r in records if "INNER_NUM" in r.props]
         for at in range(low, high):
             a = c.pull(*where, at, count=1)
             out[where, at] = a.code, a.ext["nextBeginOffset"], a.body
     a = c.pull("Batches", 0, 0, count=9)
     out["as many as fit"] = a.ext["nextBeginOffset"], a.body
-    a = c.call(SEND_BACK, {"offset": 0, "group": "BatchGroup", "delayLevel": 0, "originTopic": "Batches", "unitMode": "false", "maxReconsumeTimes": 16})
+    a = c.call(remoting.SEND_BACK, {"offset": 0, "group": "BatchGroup", "delayLevel": 0, "originTopic": "Batches", "unitMode": "false", "maxReconsumeTimes": 16})
     out["send back"] = a.code, a.remark
     return out
 

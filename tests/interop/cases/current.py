@@ -20,7 +20,7 @@ from .messaging import lines, more
 
 def reset(cluster, group, topic, timestamp):
     with remoting.Client(cluster.broker) as c:
-        a = c.call(222, {"topic": topic, "group": group, "timestamp": timestamp, "isForce": "true"})
+        a = c.call(remoting.RESET_OFFSET, {"topic": topic, "group": group, "timestamp": timestamp, "isForce": "true"})
     assert a.code == 0, (a.code, a.remark)
 
 

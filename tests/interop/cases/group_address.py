@@ -8,7 +8,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-from tests.harness import STATUS, cluster, remoting
+from tests.harness import cluster, remoting
 from tests.harness.admin_tool import mqadmin
 from tests.harness.cluster import free_port, wait_for
 from tests.harness.pair import Pair
@@ -25,7 +25,6 @@ PULL_TIMEOUT = 30  # seconds that Java 4.9.8 and Go wait for a pull whose connec
 QUICK_CHECK_BACK = {
     "txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s"}}
 }  # for a commit that a crash has dropped
-MEMBERS, CONNECTIONS = 38, 203
 
 
 class Balanced:
@@ -139,7 +138,8 @@ def every_node(ctx):
         def listed(i):
             with site.through(i) as c:
                 ids, connections = (
-                    json.loads(c.call(code, {"consumerGroup": "g"}).body or "{}") for code in (MEMBERS, CONNECTIONS)
+                    json.loads(c.call(code, {"consumerGroup": "g"}).body or "{}")
+                    for code in (remoting.MEMBERS, remoting.CONSUMER_CONNECTIONS)
                 )
                 return (
                     sorted(ids.get("consumerIdList", []))
@@ -197,7 +197,7 @@ def pair_behind_one_address(ctx):
     with remoting.Client(f"127.0.0.1:{ports[1]}") as c:
         assert c.send("New", b"x", 0).code == 0
         assert [r.body for r in c.read_queue("New", 0)] == [b"x"]
-        assert json.loads(c.call(STATUS).body)["role"] == "master"
+        assert json.loads(c.call(remoting.STATUS).body)["role"] == "master"
 
 
 @case("group-address/sdk", full=True)

@@ -44,7 +44,7 @@ def master_of(namesrv):
 
 def topics_of(broker):
     with remoting.Client(broker.broker) as c:
-        return c.call(21).body.decode()
+        return c.call(remoting.ALL_TOPICS).body.decode()
 
 
 def create(address, topic, queues=4, **fields):
@@ -145,8 +145,8 @@ def pop_and_batches(ctx):
     create(java.broker, "Timed", 1)
     create(java.broker, "Batches", 1, attributes="+queue.type=BatchCQ")
     with remoting.Client(java.broker) as c:
-        done(c.call(200, body=json.dumps({"groupName": "G"}).encode()))
-        done(c.call(401, body=json.dumps({"topic": "T", "consumerGroup": "G", "mode": "POP"}).encode()))
+        done(c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": "G"}).encode()))
+        done(c.call(remoting.SET_MODE, body=json.dumps({"topic": "T", "consumerGroup": "G", "mode": "POP"}).encode()))
         for body in (b"a", b"b", b"c"):
             done(c.send("T", body, 0, {"UNIQ_KEY": body.decode()}))
         for _ in range(2):
@@ -163,11 +163,16 @@ def pop_and_batches(ctx):
     new.mirror("start", "--topics", "T,Timed,Batches", "--groups", "G")
     new.mirror("promote")
     assert [(r.offset, r.props["KEYS"]) for r in new.read("Batches")] == list(enumerate("xyzxyz"))
-    assert json.loads(new.call(352, {"group": "G"}).body)["attributes"]["request.mode.T"] == "POP"
+    assert json.loads(new.call(remoting.GET_GROUP, {"group": "G"}).body)["attributes"]["request.mode.T"] == "POP"
     fails(new.tool("mirror", "end", "--quiet", "0s"), "1 open transaction", "POP messages in flight")
     with remoting.Client(java.broker) as c:
         fields = {"commitLogOffset": position(half), "tranStateTableOffset": half.ext["queueOffset"], "msgId": "d"}
-        done(c.call(37, {**fields, "topic": "T", "producerGroup": "raw-producer", "commitOrRollback": 8}))
+        done(
+            c.call(
+                remoting.END_TRANSACTION,
+                {**fields, "topic": "T", "producerGroup": "raw-producer", "commitOrRollback": 8},
+            )
+        )
     wait_for("the mirror ends", lambda: new.tool("mirror", "end", "--quiet", "0s").returncode == 0, 120, every=1)
     java.kill()
     assert sorted(texts(Consumer(new.master).take(4))) == ["a", "b", "c", "d"]

@@ -7,6 +7,7 @@ import re
 from tests.harness import remoting
 from tests.harness.admin_tool import Admin
 from tests.harness.cluster import ROOT, Tenon, wait_for
+from tests.harness.remoting import ALL_TOPICS, CONSUMER_CONNECTIONS, HEARTBEAT
 from tests.harness.runner import case
 from tests.harness.secured import ADMIN, APPLICATION, Secured
 from tests.interop.lib import messages as msg
@@ -206,12 +207,12 @@ def complaints(output, patterns):
 
 def topics_of(address):
     with remoting.Client(address) as c:
-        return remoting.java_json(c.call(21).body.decode())["topicConfigTable"]
+        return remoting.java_json(c.call(ALL_TOPICS).body.decode())["topicConfigTable"]
 
 
 def members_of(pair, group):
     with remoting.Client(pair.broker) as c:
-        return json.loads(c.call(203, {"consumerGroup": group}).body or "{}").get("connectionSet")
+        return json.loads(c.call(CONSUMER_CONNECTIONS, {"consumerGroup": group}).body or "{}").get("connectionSet")
 
 
 def delete_group(pair, check):
@@ -283,7 +284,7 @@ class Producer:
         self.client = remoting.Client(pair.broker)
 
     def beat(self):
-        assert self.client.call(remoting.HEARTBEAT, body=heartbeat("raw-producer-client", PRODUCER)).code == 0
+        assert self.client.call(HEARTBEAT, body=heartbeat("raw-producer-client", PRODUCER)).code == 0
 
     def traces(self, message_id):
         return b"".join(

@@ -10,7 +10,6 @@ from tests.harness import cluster as clusters
 from tests.harness import remoting
 from tests.harness.runner import case
 
-REGISTER, PUT_KV, ALL_TOPICS, REGISTER_TOPIC, UPDATE_CONFIG, QUERY_VERSION = 103, 100, 206, 217, 318, 322
 BROKER = {"brokerName": "b", "brokerAddr": "127.0.0.1:1", "clusterName": "c", "brokerId": 0}
 
 
@@ -38,37 +37,42 @@ def limits(ctx):
     packed = dict(BROKER, compressed="true")
     long_list = b"[" + b"0," * 8_000_000 + b"0]"
     beyond = [
-        (REGISTER, packed, compressed([], long_list), "the limit is 1000000"),
-        (REGISTER, packed, compressed([], b" " * (40 << 20)), "more than 33554432 bytes"),
-        (REGISTER, packed, compressed([], count=2_000_000_000), "the limit is 300000"),
-        (REGISTER, BROKER, b'{"filterServerList":' + long_list + b"}", "the limit is 1500000"),
-        (REGISTER, BROKER, b'{"a":' * 1000 + b"1" + b"}" * 1000, "nesting too deep"),
-        (REGISTER, BROKER, b"{'a':'" + b"\x01" * 15_000_000 + b"'}", "control characters"),
-        (REGISTER, dict(BROKER, brokerName="n" * (8 << 20)), b"", "the limit is 255"),
-        (QUERY_VERSION, BROKER, long_list, "the limit is 1000000"),
-        (REGISTER_TOPIC, {"topic": "t" * 1025}, b"{}", "the limit is 1024"),
-        (PUT_KV, {"namespace": "n", "key": "k" * 1025, "value": "v"}, b"", "the limit is 1024"),
-        (PUT_KV, {"namespace": "n", "key": "k", "value": "v" * (9 << 20)}, b"", "the limit is 8388608"),
-        (UPDATE_CONFIG, {}, b"a=b\n" * 4_000_000, "the limit is 65536"),
-        (UPDATE_CONFIG, {}, b"listenPort=1\n", "namesrv.listen_port"),
+        (remoting.REGISTER_BROKER, packed, compressed([], long_list), "the limit is 1000000"),
+        (remoting.REGISTER_BROKER, packed, compressed([], b" " * (40 << 20)), "more than 33554432 bytes"),
+        (remoting.REGISTER_BROKER, packed, compressed([], count=2_000_000_000), "the limit is 300000"),
+        (remoting.REGISTER_BROKER, BROKER, b'{"filterServerList":' + long_list + b"}", "the limit is 1500000"),
+        (remoting.REGISTER_BROKER, BROKER, b'{"a":' * 1000 + b"1" + b"}" * 1000, "nesting too deep"),
+        (remoting.REGISTER_BROKER, BROKER, b"{'a':'" + b"\x01" * 15_000_000 + b"'}", "control characters"),
+        (remoting.REGISTER_BROKER, dict(BROKER, brokerName="n" * (8 << 20)), b"", "the limit is 255"),
+        (remoting.QUERY_VERSION, BROKER, long_list, "the limit is 1000000"),
+        (remoting.REGISTER_TOPIC, {"topic": "t" * 1025}, b"{}", "the limit is 1024"),
+        (remoting.PUT_KV, {"namespace": "n", "key": "k" * 1025, "value": "v"}, b"", "the limit is 1024"),
+        (remoting.PUT_KV, {"namespace": "n", "key": "k", "value": "v" * (9 << 20)}, b"", "the limit is 8388608"),
+        (remoting.UPDATE_NAMESRV_CONFIG, {}, b"a=b\n" * 4_000_000, "the limit is 65536"),
+        (remoting.UPDATE_NAMESRV_CONFIG, {}, b"listenPort=1\n", "namesrv.listen_port"),
     ]
     with remoting.Client(address, timeout=120) as broker, remoting.Client(address, timeout=120) as c:
-        assert broker.call(REGISTER, packed, compressed(["Kept", "t" * 1025])).code == 0
+        assert broker.call(remoting.REGISTER_BROKER, packed, compressed(["Kept", "t" * 1025])).code == 0
         for code, fields, body, cause in beyond:
             response = c.call(code, fields, body)
             assert response.code == 1 and cause in response.remark, (code, cause, response.code, response.remark)
         # Just within the limit, in the form that costs most.
         members = b",".join(b'"%x":0' % i for i in range(1_490_000))
-        assert broker.call(REGISTER, BROKER, b'{"topicConfigSerializeWrapper":{' + members + b"}}").code == 0
+        assert (
+            broker.call(remoting.REGISTER_BROKER, BROKER, b'{"topicConfigSerializeWrapper":{' + members + b"}}").code
+            == 0
+        )
         # Long names fill the route table soonest.
         for part in range(20):
             response = broker.call(
-                REGISTER, packed, compressed([f"{part}-{i}".ljust(1024, "t") for i in range(25_000)], version=2 + part)
+                remoting.REGISTER_BROKER,
+                packed,
+                compressed([f"{part}-{i}".ljust(1024, "t") for i in range(25_000)], version=2 + part),
             )
             if response.code != 0:
                 break
         assert "namesrv.route_max_bytes" in (response.remark or ""), response.remark
-        assert "limit of a frame" in c.call(ALL_TOPICS).remark
+        assert "limit of a frame" in c.call(remoting.NAMESRV_TOPICS).remark
         assert c.route("Kept") and not c.route("t" * 1025)
     assert server.process.text().count("request not carried out") <= 5, "one line a minute for a peer"
     return f"peak {clusters.memory_kb(server.process.pid, 'VmHWM') >> 10} MiB"
@@ -85,7 +89,7 @@ def many_topics(ctx, namesrv):
     ctx.keep(clusters.Process(clusters.broker_argv(folder, port, namesrv), os.path.join(folder, "broker.log")))
     with remoting.Client(namesrv, timeout=120) as c:
         clusters.wait_for("the last part of the registration", lambda: c.route("TBW102"), 300, every=0.5)
-        assert set(table) <= set(json.loads(c.call(ALL_TOPICS).body)["topicList"])
+        assert set(table) <= set(json.loads(c.call(remoting.NAMESRV_TOPICS).body)["topicList"])
         with remoting.Client(f"127.0.0.1:{port}", timeout=120) as broker:
             assert (
                 broker.call(

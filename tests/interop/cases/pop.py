@@ -15,6 +15,7 @@ from tests.harness.findings import ever_found, wait_found
 from tests.harness.pair import TOPIC as ORDERS
 from tests.harness.pair import Pair, fails, node, succeeds, wait_tables
 from tests.harness.raft_group import CALM, STEADY, Group, raft
+from tests.harness.remoting import MAX_OFFSET, MEMBERS, QUERY_OFFSET, UPDATE_GROUP
 from tests.harness.runner import case
 
 from .clients import create_topic
@@ -22,7 +23,6 @@ from .messaging import lines
 from .replication import JavaBroker, ToolRun
 from .sdk import round_trip
 
-MEMBERS, UPDATE_GROUP = 38, 200
 TOPIC, HOUR = "Popped", 3_600_000
 
 
@@ -34,18 +34,14 @@ def send(client, topic, bodies, queues=4, **properties):
 
 def committed(client, group, topic, queue):
     return int(
-        client.call(remoting.QUERY_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue}).ext.get(
-            "offset", -1
-        )
+        client.call(QUERY_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue}).ext.get("offset", -1)
     )
 
 
 def wait_all_settled(client, group, topic, queues):
     wait_for(
         f"{group} has settled {topic}",
-        lambda: all(
-            committed(client, group, topic, q) == client.offset(remoting.MAX_OFFSET, topic, q) for q in range(queues)
-        ),
+        lambda: all(committed(client, group, topic, q) == client.offset(MAX_OFFSET, topic, q) for q in range(queues)),
     )
 
 
@@ -108,7 +104,7 @@ def leave_in_flight(java):
     with java.client() as c:
         assert popping.set_mode(c, "g", TOPIC, "POP", 2).code == 0
         send(c, "Retried", [f"r{n}" for n in range(4)], 1)
-        wait_for("one pop can have them all", lambda: c.offset(remoting.MAX_OFFSET, "Retried", 0) == 4)
+        wait_for("one pop can have them all", lambda: c.offset(MAX_OFFSET, "Retried", 0) == 4)
         popping.take(c, "g", "Retried", 4, 2000)
         send(c, TOPIC, [f"m{n}" for n in range(100)])
         got = popping.take(c, "g", TOPIC, 100, HOUR)

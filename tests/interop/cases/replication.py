@@ -146,7 +146,7 @@ def wait_metadata(master, slave):
     with master.client() as c:
         assert c.send("Later", b"delayed", 0, {"DELAY": 1}).code == OK
     wait_for("topic and offset", lambda: "Later" in slave.topics() and committed(slave, 3) == 17, every=0.3)
-    wait_for("the group", lambda: GROUP in slave.call(201).body.decode(), every=0.3)
+    wait_for("the group", lambda: GROUP in slave.call(remoting.ALL_GROUPS).body.decode(), every=0.3)
 
     def delay_offset():
         with open(os.path.join(slave.store, "config", "delayOffset.json")) as f:
@@ -325,7 +325,7 @@ def java_master_queues(ctx):
         lambda: queue_ends(slave, "Quiet") == [7] * 4 and queue_ends(slave) == [75] * 4,
         every=0.3,
     )
-    assert master.call(215, {"topic": TOPIC}).code == OK
+    assert master.call(remoting.DELETE_TOPIC, {"topic": TOPIC}).code == OK
     master.create_topic(TOPIC)
     again = Ledger(TOPIC)
     again.fill(master, 8)
@@ -369,11 +369,11 @@ def mutual_tls_but_for_java(ctx, namesrv, broker_id, accounts):
 def fill_signed(port):
     """Returns the end of the log."""
     with guarded.Caller(port, guarded.ADMIN) as c:
-        wait_for("the broker serves", lambda: c.call(28).code == OK)
+        wait_for("the broker serves", lambda: c.call(remoting.RUNTIME_INFO).code == OK)
         guarded.done(c.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC)))
         for n in range(20):
             guarded.done(c.send(TOPIC, b"message", n % 4))
-        return int(json.loads(c.call(28).body)["table"]["commitLogMaxOffset"])
+        return int(json.loads(c.call(remoting.RUNTIME_INFO).body)["table"]["commitLogMaxOffset"])
 
 
 @case("replication-java-master-with-acl", needs=("java",), full=True)
@@ -386,7 +386,7 @@ def java_master_with_acl(ctx):
         f.write(f"accounts:\n- accessKey: {guarded.ADMIN[0]}\n  secretKey: {guarded.ADMIN[1]}\n  admin: true\n")
     master.start()
     end = fill_signed(master.broker_port)
-    assert "AclException" in master.call(21).remark
+    assert "AclException" in master.call(remoting.ALL_TOPICS).remark
     slave = mutual_tls_but_for_java(ctx, namesrv, 1, guarded.ACCOUNTS)
     with slave.caller(guarded.APP) as c:
         wait_for("the slave serves", lambda: c.pull(TOPIC, 3, 4, group="billing").code == OK, every=0.3)

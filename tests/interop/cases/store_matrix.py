@@ -19,7 +19,7 @@ SYSTEM = ("SCHEDULE_TOPIC_XXXX", "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPI
 # Of the recorded broker's settings those that say how the files look; nothing is deleted for its age.
 FORM = ("mappedFileSize", "maxHash", "maxIndex", "diskMax", "enableConsumeQueueExt", "enableCalcFilterBitMap", "enablePropertyFilter", "expectConsumerNum", "timerWheel")
 EXTENSION = '[topics]\nproperty_filter = true\ncalc_filter_bitmap = true\nexpected_filter_groups = 4\n[storage.options]\nqueue_ext = true\nqueue_ext_file = "2KiB"\n'
-GROUP, UPDATE_GROUP = "MatrixGroup", 200
+GROUP = "MatrixGroup"
 
 
 def fields(r, tags_code):
@@ -200,7 +200,7 @@ class Folder:
         """Messages of every kind to the first, the middle and the last queue, more than a log file of them. Complaints."""
         bad = []
         if not self.committed:  # a 5.x broker takes no offset of an unknown group
-            a = c.call(UPDATE_GROUP, body=json.dumps({"groupName": GROUP}).encode())
+            a = c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": GROUP}).encode())
             bad += [] if a.code == 0 else [f"making a group: {a.code} {a.remark}"]
         topics = sorted(q for q in self.mins if q[0] not in SYSTEM)
         for where in dict.fromkeys((topics[0], topics[len(topics) // 2], topics[-1])):

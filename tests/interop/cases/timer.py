@@ -11,7 +11,7 @@ from tests.harness.runner import case, seed_of_run
 
 from .clients import create_topic, unique
 
-QUEUES, RECALL_MESSAGE = 4, 370
+QUEUES = 4
 SECOND = 1000
 LATE = 15000  # ms; a hang guard
 
@@ -181,7 +181,7 @@ def timer_folder(ctx):
     send(tenon.broker, 10, 30000)  # left to Java
     with remoting.Client(tenon.broker) as c:
         a = send_one(c, "recalled", 0, now_ms() + 25000)
-        a = c.call(RECALL_MESSAGE, {"producerGroup": "TimerGroup", "topic": topic, "recallHandle": a.ext["recallHandle"]})
+        a = c.call(remoting.RECALL, {"producerGroup": "TimerGroup", "topic": topic, "recallHandle": a.ext["recallHandle"]})
         assert a.code == 0, (a.code, a.remark)
     tenon.stop()
     java.start()

@@ -45,7 +45,7 @@ def on_java_broker(ctx):
     with remoting.Client(cluster.broker, 60) as c:
         assert (
             c.call(
-                36,
+                remoting.SEND_BACK,
                 {"group": "g", "offset": int(sent[1]["offset_id"][-16:], 16), "delayLevel": -1, "maxReconsumeTimes": 3},
             ).code
             == 0

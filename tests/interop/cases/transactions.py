@@ -10,7 +10,6 @@ from tests.harness.runner import case
 
 from .clients import create_topic, unique, wait_routed
 
-END_TRANSACTION = 37
 HALF, OP = "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC"
 CLIENTS = ("java-4.9.8", "java-5.3.3", "go")
 COLD = 5  # seconds that a JVM on a loaded machine may need for its first decision or answer
@@ -123,7 +122,7 @@ def other_producer(ctx):
 
 
 def end(c, group, record, state):
-    return c.call(END_TRANSACTION, {"producerGroup": group, "tranStateTableOffset": record.offset, "commitLogOffset": record.physical, "commitOrRollback": state,
+    return c.call(remoting.END_TRANSACTION, {"producerGroup": group, "tranStateTableOffset": record.offset, "commitLogOffset": record.physical, "commitOrRollback": state,
                                     "msgId": record.props["UNIQ_KEY"], "fromTransactionCheck": "false"})
 
 

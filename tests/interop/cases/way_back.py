@@ -13,7 +13,6 @@ from .clients import create_topic, unique
 from .store import tool
 
 QUEUES = 4
-END_TRANSACTION, DELETE_TOPIC, DELETE_EXPIRED = 37, 215, 329
 CONFIG = """[storage.options]
 commitlog_file = "64KiB"
 queue_file_bytes = 2000
@@ -81,7 +80,7 @@ class Features:
                    born=remoting.BORN)
         assert a.code == 0, (a.code, a.remark)
         if decision:
-            a = c.call(END_TRANSACTION, {"producerGroup": "WayBackProducers", "tranStateTableOffset": a.ext["queueOffset"], "commitLogOffset": int(a.ext["msgId"][16:], 16), "commitOrRollback": decision,
+            a = c.call(remoting.END_TRANSACTION, {"producerGroup": "WayBackProducers", "tranStateTableOffset": a.ext["queueOffset"], "commitLogOffset": int(a.ext["msgId"][16:], 16), "commitOrRollback": decision,
                                          "fromTransactionCheck": "false", "msgId": unique_key, "transactionId": unique_key})
             assert a.code == 0, (a.code, a.remark)
 
@@ -167,10 +166,10 @@ def write_all(ctx, f):
     create_topic(tenon, f.topic, QUEUES)
     with remoting.Client(tenon.broker) as c:
         f.plain(c, 400)
-        assert c.call(DELETE_EXPIRED).code == 0
+        assert c.call(remoting.DELETE_EXPIRED).code == 0
         clusters.wait_for("the deletion of the front", lambda: c.offset(remoting.MIN_OFFSET, f.topic, 0) > 0)
         create_topic(tenon, gone := unique("Gone_"), 1)
-        assert c.send(gone, b"gone", 0).code == 0 and c.call(DELETE_TOPIC, {"topic": gone}).code == 0  # a deletion record
+        assert c.send(gone, b"gone", 0).code == 0 and c.call(remoting.DELETE_TOPIC, {"topic": gone}).code == 0  # a deletion record
         f.everything(c, timers=True)
         clusters.wait_for("the timer and the committed transaction", lambda: any(r.props.get("TIMER_DELIVER_MS") for r in c.read_queue(f.topic, 3)))
         for q in range(QUEUES):

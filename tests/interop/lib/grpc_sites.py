@@ -13,11 +13,11 @@ from tests.harness.cluster import free_port, wait_for
 from tests.harness.guarded import signed
 from tests.harness.proxy import Proxy as Cable  # noqa: F401
 from tests.harness.raft_group import Group
+from tests.harness.remoting import CREATE_ACL, CREATE_USER, UPDATE_GROUP, UPDATE_TOPIC
 from tests.harness.secured import ACCOUNTS, ADMIN, APPLICATION
 from tests.interop.lib import grpc_driver
 
 VERSION = "5.5.0"
-UPDATE_GROUP, CREATE_USER, CREATE_ACL = 200, 3001, 3006
 RETRIES, BACK_OFF = 2, 2  # of every group; seconds
 ISOLATED = "TENON_LOOPBACK_ONLY"
 
@@ -39,7 +39,7 @@ class Site:
 
     def create_topic(self, name, kind=None, queues=4):
         self.administer(
-            remoting.UPDATE_TOPIC,
+            UPDATE_TOPIC,
             topic_fields(name, queues) | ({"attributes": f"+message.type={kind}"} if kind else {}),
         )
         with remoting.Client(self.namesrv) as c:

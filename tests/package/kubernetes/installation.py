@@ -124,7 +124,7 @@ class Installation:
 
     def raft(self, pod):
         with remoting.Client(f"{self.ip(pod)}:10911", HANG) as c:
-            return json.loads(c.call(9001).body)["details"]
+            return json.loads(c.call(remoting.STATUS).body)["details"]
 
     def helm(self, *settings, to=None):
         """Installs, or upgrades with the earlier settings and these. Returns the finished process."""
