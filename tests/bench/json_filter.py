@@ -6,8 +6,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import filtering, remoting, runner
-from tests.harness.guarded import done
+from tests.harness import done, filtering, remoting, runner
 
 EVENTS, BATCH, TARGET = 200_000, 200, 200_000
 

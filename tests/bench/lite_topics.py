@@ -18,9 +18,9 @@ import tempfile
 import time
 
 from tests.bench.common import cpu
-from tests.harness import cluster, remoting
+from tests.harness import cluster, done, remoting
 from tests.harness.lite_client import NAME, Subscriber, delete, on_disk, put_each, put_parent
-from tests.harness.pop_client import POLL, ok
+from tests.harness.pop_client import POLL
 
 PER_CLIENT = 500
 
@@ -56,7 +56,7 @@ def converse(server: Server, first: int) -> tuple[Subscriber, list[str]]:
         for m in c.take(len(names))
     ]
     for opaque in [c.client.start(remoting.ACK, fields) for fields in acks]:
-        ok(c.client.wait(opaque))
+        done(c.client.wait(opaque))
     return c, names
 
 
@@ -88,7 +88,7 @@ def measure(server: Server, total: int, alive: int) -> bool:
 
     def end_oldest() -> None:
         c, names = clients.popleft()
-        ok(c.subscribe([], "COMPLETE_REMOVE"))
+        done(c.subscribe([], "COMPLETE_REMOVE"))
         c.close()
         assert delete(server, *names) == len(names)
 
@@ -99,7 +99,7 @@ def measure(server: Server, total: int, alive: int) -> bool:
         if (first + PER_CLIENT) % alive == 0:
             sizes.append(report(server, f"{first + PER_CLIENT} lite topics so far", began))
     for c, names in clients:
-        ok(c.subscribe(names, "COMPLETE_ADD"))
+        done(c.subscribe(names, "COMPLETE_ADD"))
         c.start(poll=POLL)
     among = message_ms(server)
     print(f"a message: {alone:.2f} ms alone, {among:.2f} ms among {alive} idle subscriptions", flush=True)

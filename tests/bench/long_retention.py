@@ -16,13 +16,13 @@ import time
 from typing import Any
 
 from tests.bench.common import clusters, cpu, row, table, tenon_bench
-from tests.harness import Broker, NameServer, runner, wait_for
+from tests.harness import Broker, NameServer, done, runner, wait_for
 from tests.harness.archive_site import COMPACT, LONG, Bucket, report, set_topic
 from tests.harness.pair import log_min
 from tests.harness.pop_client import put_group
 from tests.harness.remoting import DELETE_EXPIRED, GET_RETENTION
 from tests.harness.slow_bucket import SlowBucket, batch_of, send_batch
-from tests.harness.web import done, give_up
+from tests.harness.web import give_up
 
 TOPIC, QUEUES, BATCH = "Archived", 8, 100
 CACHE_MIB, REQUEST_MS = 64, 50

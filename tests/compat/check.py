@@ -15,6 +15,7 @@ from pathlib import Path
 
 from tests.compat import interfaces, released_definitions, released_plugins, released_store
 from tests.compat.interfaces import output_of
+from tests.harness import done
 
 HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parent.parent
@@ -148,7 +149,7 @@ def plugins(build, recording, scratch):
     cluster = released_store.clusters.Tenon(str(scratch), memory=True, config=config).start()
     try:
         with released_store.remoting.Client(cluster.broker, 60) as c:
-            released_store.ok(
+            done(
                 c.send(
                     "Orders",
                     b"half",
@@ -160,9 +161,9 @@ def plugins(build, recording, scratch):
             released_store.clusters.wait_for(
                 "the commit by the plug-in", lambda: released_store.bodies(c, "Orders") == ["half"], 60
             )
-            released_store.ok(c.send("Orders", b"from Europe", 0, {"region": "eu-west"}))
+            done(c.send("Orders", b"from Europe", 0, {"region": "eu-west"}))
             if has_templates:
-                released_store.ok(c.send("Orders", b"risky", 0, {"RISK": 9}))
+                done(c.send("Orders", b"risky", 0, {"RISK": 9}))
                 released_store.clusters.wait_for(
                     "the feature diverts it", lambda: released_store.bodies(c, "Quarantine") == ["risky"], 60
                 )

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from tests import harness
 from tests.compat import released_retention, released_store
-from tests.compat.released_store import clusters, ok
-from tests.harness import archive_site, grpc_wire, lite_client, mirrored, pop_client, raft_group, web
+from tests.compat.released_store import clusters
+from tests.harness import archive_site, done, grpc_wire, lite_client, mirrored, pop_client, raft_group, web
 from tests.harness.remoting import DELETE_LITE, HEARTBEAT
 
 
@@ -328,7 +328,9 @@ def use_retention_and_limits(broker, site):
     broker.create_topic("Limited")
     with broker.client() as c:
         for n in range(2):
-            ok(c.send("Orders", b"x", 0, {"UNIQ_KEY": f"later-id-{n}", "KEYS": f"later-{n}", "TIMER_DELAY_SEC": 3600}))
+            done(
+                c.send("Orders", b"x", 0, {"UNIQ_KEY": f"later-id-{n}", "KEYS": f"later-{n}", "TIMER_DELAY_SEC": 3600})
+            )
         harness.wait_for("the quota", lambda: "[QUOTA]" in (c.send("Limited", b"x", 0).remark or ""), every=0)
     harness.wait_for("the upload", lambda: archive_site.report(broker, released_retention.LEDGER).get("archivedBytes"))
     for gauge in ("scheduled_messages", "delayed_retries", "pop_lite_topics", "topic_oldest_message_timestamp_seconds"):
@@ -360,7 +362,7 @@ def served(source, build, scratch):
         with broker.client() as c, grpc_wire.Client(grpc, web.ADMIN) as grpc_client:
             grpc_client.route("Orders")
             web.join(c, "member", "Billing", "Orders")
-            ok(
+            done(
                 c.call(
                     HEARTBEAT,
                     body=json.dumps({"clientID": "member", "producerDataSet": [{"groupName": "Shop"}]}).encode(),
@@ -369,7 +371,7 @@ def served(source, build, scratch):
             for n in range(5):
                 (sent,) = pop_client.send(broker, [n], "Orders", UNIQ_KEY=f"id-{n}", KEYS=f"key-{n}", TAGS="new")
                 web.give_up(c, "Billing", sent)
-            ok(c.pull("Orders", 0, 0, group="Billing"))
+            done(c.pull("Orders", 0, 0, group="Billing"))
             web.commit(c, "Billing", "Orders", 0, 1)
             pop_client.Consumer(broker, "Workers", "Orders").take(1)
             assert c.pull("Missing", 0, 0).code != 0

@@ -13,14 +13,14 @@ from tests import harness
 from tests.compat import released_batches, released_features, released_mirror, released_retention
 from tests.compat import released_group as released
 from tests.compat.released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, wait_for
-from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, bodies, end_transaction, ok, pack
-from tests.harness import remoting
+from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, bodies, end_transaction, pack
+from tests.harness import done, remoting
 from tests.harness.mirrored import mirror_of
 from tests.harness.proxy import Proxy
 
 
 def send(c, body, sys_flag=0, **properties):
-    return ok(
+    return done(
         c.send(
             EVENTS,
             body.encode(),
@@ -61,7 +61,7 @@ def write(group, source):
         group.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": name, "retryMaxTimes": 5}).encode())
     with released.lead(group, 2).client() as c:
         for topic in (DELETED, RECREATED):
-            ok(c.send(topic, b"deleted", 0))
+            done(c.send(topic, b"deleted", 0))
         send(c, "delivered delay", DELAY=1)
         send(c, "delivered timer", TIMER_DELIVER_MS=int(time.time() + 2) * 1000)
         half(c, "committed half", COMMIT)
@@ -94,7 +94,7 @@ def write(group, source):
         commit(leader, queue, offset)
     assert leader.lock("holder") and leader.lock("holder", 1)
     with leader.client() as c:
-        ok(c.send(RECREATED, b"after the deletion", 0))
+        done(c.send(RECREATED, b"after the deletion", 0))
         send(c, "pending delay", DELAY=4)
         send(c, "pending timer", TIMER_DELIVER_MS=int(time.time() + 30) * 1000)
         half(c, "pending half")

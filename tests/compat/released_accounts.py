@@ -21,10 +21,9 @@ from tests.compat.released_group import (
     account_fields,
     lead,
     new_group,
-    ok,
     release_bin,
 )
-from tests.harness import case, remoting, runner, wait_for
+from tests.harness import case, done, remoting, runner, wait_for
 from tests.harness.guarded import acl_request, entry, refusal, user_request
 
 runner.CASES.clear()  # released_group has registered its own
@@ -107,7 +106,7 @@ def as_recorded(ctx):
     assert_as_recorded(verdicts(broker))
     with broker.client() as c:
         for key in accounts():
-            ok(c.call(*acl_request(remoting.CREATE_ACL, key, entry("Topic:Unrelated", "Pub"))))
+            done(c.call(*acl_request(remoting.CREATE_ACL, key, entry("Topic:Unrelated", "Pub"))))
     assert "accessKey" not in broker.file.read_text()
     broker.kill()
     assert_as_recorded(verdicts(broker.start()))
@@ -121,7 +120,7 @@ def the_release_itself(ctx):
         VERDICTS.write_text(json.dumps(verdicts(old), indent=0) + "\n")
     assert_as_recorded(verdicts(old))
     new = broker_with_accounts(ctx)
-    ok(new.call(*user_request(remoting.CREATE_USER, ADDED[0], password=ADDED[1])))
+    done(new.call(*user_request(remoting.CREATE_USER, ADDED[0], password=ADDED[1])))
     old.stop()
     old.write(new.file.read_text())
     assert_as_recorded(verdicts(old.start()))
@@ -131,7 +130,7 @@ def mixed_group(namesrv, new, old):
     """`new` leads, and `old` runs the release until it is upgraded here."""
     widening = acl_request(remoting.CREATE_ACL, ADDED[0], entry("Topic:Ord*", "Sub"), entry("Group:*", "Sub"))
     wait_for("both are registered", lambda: {old.address, new.address} <= set(namesrv.brokers().values()))
-    ok(new.call(remoting.PUT_ACCOUNT, account_fields(ADDED)))
+    done(new.call(remoting.PUT_ACCOUNT, account_fields(ADDED)))
     text = new.file.read_text()
     for request in (widening, user_request(remoting.CREATE_USER, "x", password="y")):
         answer = new.call(*request)
@@ -140,7 +139,7 @@ def mixed_group(namesrv, new, old):
             and f"{old.address} runs a release without ACL 2.0" in answer.remark
             and new.file.read_text() == text
         ), answer
-    ok(new.call(remoting.DELETE_USER, {"username": REVOKED[0]}))
+    done(new.call(remoting.DELETE_USER, {"username": REVOKED[0]}))
     wait_for("the revocation reaches the release", lambda: old.admits(ADDED) and not old.admits(REVOKED))
     # Nothing stops an edit of the file. The release then serves nobody, rather than by outdated accounts.
     new.write(ACCOUNTS + f"users:\n- {{username: {ADDED[0]}, password: {ADDED[1]}, userStatus: disable}}\n")
@@ -163,7 +162,7 @@ def mixed_pair(ctx):
     slave.start().wait_serving()
     wait_for("the slave is in sync", lambda: [peer["state"] for peer in master.status()["peers"]] == ["in-sync"])
     with master.client() as c:
-        ok(c.send("Orders", b"x", 0))
+        done(c.send("Orders", b"x", 0))
     mixed_group(namesrv, master, slave)
 
 
@@ -175,7 +174,7 @@ def mixed_raft(ctx):
     group.form()
     leader = lead(group, 1)
     with leader.client() as c:
-        ok(c.send("Orders", b"x", 0))
+        done(c.send("Orders", b"x", 0))
     mixed_group(group.namesrv, leader, group[3])
 
 

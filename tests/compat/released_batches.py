@@ -1,7 +1,6 @@
 """Compressed batches, which brokers store since release 1.3.0, alone or in a group."""
 
-from tests.harness import guarded, packed, remoting, topic_fields, wait_for
-from tests.harness.pop_client import ok
+from tests.harness import done, guarded, packed, remoting, topic_fields, wait_for
 
 TOPIC, SIZE = "Packed", 6
 CODECS = ("none", "zstd", "lz4")  # under access control, the first batch of a connection must be uncompressed
@@ -17,7 +16,7 @@ def send(c, first, codec):
     parts = [{"UNIQ_KEY": id_of(n), "TAGS": "ABC"[n % 3]} for n in range(first, first + SIZE)]
     if codec == "zstd":
         parts[1]["KEYS"] = "inner"
-    return ok(packed.send(c, c.send_header(TOPIC, 0, batch=True), guarded.batch(*parts), codec))
+    return done(packed.send(c, c.send_header(TOPIC, 0, batch=True), guarded.batch(*parts), codec))
 
 
 def create(master):

@@ -7,7 +7,7 @@ import tomllib
 
 from tests import harness
 from tests.compat.interfaces import output_of
-from tests.harness import cluster, guarded, remoting, web
+from tests.harness import cluster, done, guarded, remoting, web
 
 PASSWORD = "the-secret"
 
@@ -24,7 +24,7 @@ def exported_after(file, scratch):
         env = os.environ | {f"TENON_PASSWORD_{user}": PASSWORD for user in ("SHOP", "AUDIT")}
         output_of(*tenon, "apply", shutil.copy(file, scratch), "--yes", env=env)
         with broker.caller(("shop", PASSWORD), source="127.0.0.2") as c:
-            web.done(c.call(remoting.MAX_OFFSET, {"topic": "Orders", "queueId": 0}))
+            done(c.call(remoting.MAX_OFFSET, {"topic": "Orders", "queueId": 0}))
         return output_of(*tenon, "export")
 
 

@@ -4,9 +4,9 @@ letters."""
 import json
 import time
 
-from tests.harness import guarded, remoting, tool, topic_fields, wait_for, web
+from tests.harness import done, guarded, remoting, tool, topic_fields, wait_for, web
 from tests.harness.pair import succeeds
-from tests.harness.pop_client import STALE, Consumer, numbers, ok, put_group, send, texts, typed_topic
+from tests.harness.pop_client import STALE, Consumer, numbers, put_group, send, texts, typed_topic
 
 BATCHES, JOBS, CHATS, WORKERS, FAILING = "Batches", "Jobs", "Chats", "Workers", "Failing"
 INVISIBLE_MS = 12 * 3_600_000
@@ -22,7 +22,7 @@ def chat_reader(broker):
         "topic": CHATS,
         "liteTopicSet": ["room"],
     }
-    ok(broker.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
+    done(broker.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
     return Consumer(broker, WORKERS, CHATS, clientId="reader")
 
 
@@ -40,7 +40,7 @@ def batches(broker):
 
 def write(broker, namesrv):
     """Returns what check() needs. Of what is settled behind an unsettled message, only a journal knows."""
-    ok(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(BATCHES, 1), attributes="+queue.type=BatchCQ")))
+    done(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(BATCHES, 1), attributes="+queue.type=BatchCQ")))
     typed_topic(broker, JOBS, "NORMAL")
     typed_topic(broker, CHATS, "LITE")
     for group in (WORKERS, FAILING):
@@ -50,7 +50,7 @@ def write(broker, namesrv):
             parts = (
                 {"UNIQ_KEY": f"part-id-{n}", "KEYS": f"part-{n}", "TAGS": "ABC"[n % 3]} for n in range(first, first + 3)
             )
-            ok(c.call(remoting.SEND_BATCH, c.send_header(BATCHES, 0, batch=True), guarded.batch(*parts)))
+            done(c.call(remoting.SEND_BATCH, c.send_header(BATCHES, 0, batch=True), guarded.batch(*parts)))
         for sent in [send(broker, [n], JOBS, UNIQ_KEY=f"job-{n}")[0] for n in range(6)][: len(LETTERS)]:
             web.give_up(c, FAILING, sent)
     wait_for("the dead letters", lambda: len(letters(namesrv)) == len(LETTERS))
@@ -89,7 +89,7 @@ def check(broker, namesrv, written):
     wait_for("the replay of the POP journal", lambda: worker.about(remoting.MESSAGE_STATE, 0).code == 0)
     assert (found := [worker.state(n) for n in (0, 2, 4, 5)]) == ["SETTLED", "SETTLED", "VISIBLE", "NOT_REACHED"], found
     for offset, name, attempts in ((1, "in flight", "1"), (3, "retried", "2")):
-        state, popped = ok(worker.about(remoting.MESSAGE_STATE, offset)).ext, written["handles"][name].split()[1]
+        state, popped = done(worker.about(remoting.MESSAGE_STATE, offset)).ext, written["handles"][name].split()[1]
         assert (state["attempts"], state["popTime"]) == (attempts, popped), (name, state)
         left_ms = int(popped) + INVISIBLE_MS - time.time() * 1000
         assert state["state"] == ("IN_FLIGHT" if left_ms > 0 else "VISIBLE") or abs(left_ms) < 60_000, (name, state)
@@ -115,6 +115,6 @@ def carry_on(broker, written):
         assert [int(chat.body), chat.reconsume] == expected, (chat.body, chat.reconsume)
         reader.ack(chat, **ROOM)
     with broker.client() as c:
-        sent = ok(c.call(remoting.SEND_BATCH, c.send_header(BATCHES, 0, batch=True), guarded.batch({}, {}))).ext
+        sent = done(c.call(remoting.SEND_BATCH, c.send_header(BATCHES, 0, batch=True), guarded.batch({}, {}))).ext
     first, second = (int(each[16:], 16) for each in sent["msgId"].split(","))
     assert (sent["queueOffset"], second) == ("6", first + 1), "the topic keeps batches no more"

@@ -25,12 +25,11 @@ from tests.compat.released_store import (
     check_batches,
     check_retention,
     end_transaction,
-    ok,
     unpack,
     wait_equal,
 )
 from tests.compat.releases import COMMITS, built_bin
-from tests.harness import case, cluster, guarded, merged, pop_client, popping, remoting, topic_lives, wait_for
+from tests.harness import case, cluster, done, guarded, merged, pop_client, popping, remoting, topic_lives, wait_for
 from tests.harness import lite_client as lite
 from tests.harness.archive_mixed import SCENARIOS, run_release
 from tests.harness.attribute_site import upgrade_last_node
@@ -113,7 +112,7 @@ class Member(guarded.Guarded, Node):
             return c.pull(TOPIC, 0, 0, count=1).code == 0
 
     def groups(self):
-        return remoting.java_json(ok(self.call(remoting.ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
+        return remoting.java_json(done(self.call(remoting.ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
 
     def lock(self, client, queue=0):
         body = {
@@ -121,7 +120,7 @@ class Member(guarded.Guarded, Node):
             "clientId": client,
             "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": queue}],
         }
-        return bool(json.loads(ok(self.call(remoting.LOCK, body=json.dumps(body).encode())).body)["lockOKMQSet"])
+        return bool(json.loads(done(self.call(remoting.LOCK, body=json.dumps(body).encode())).body)["lockOKMQSet"])
 
 
 def new_group(ctx, programs=None, config=CONFIG):
@@ -149,7 +148,7 @@ def add_user(node, user):
         "a new user",
         lambda: node.call(*guarded.user_request(remoting.CREATE_USER, user[0], password=user[1])).code == 0,
     )
-    ok(node.call(*guarded.acl_request(remoting.CREATE_ACL, user[0], *entries)))
+    done(node.call(*guarded.acl_request(remoting.CREATE_ACL, user[0], *entries)))
 
 
 def check_users(node):
@@ -269,7 +268,7 @@ def recorded_whole(ctx, release):
             if "retention" in written:
                 check_retention(group[i], written["retention"])
             assert not group[i].lock("rival") and group[i].lock("holder")
-            assert int(ok(c.send(TOPIC, b"new", 1)).ext["queueOffset"]) == len(written["records"][f"{TOPIC} 1"]) + n
+            assert int(done(c.send(TOPIC, b"new", 1)).ext["queueOffset"]) == len(written["records"][f"{TOPIC} 1"]) + n
             assert arrived(c) == PENDING, arrived(c)
         if features:
             group.wait_routed()
@@ -334,13 +333,13 @@ def change_everything(release, writer, readers, step, modes):
     far."""
     account, topic, name = (f"key-of-{step}", f"secret-of-{step}"), f"Topic{step}", f"Group{step}"
     writer.create_topic(topic)
-    ok(writer.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": name}).encode()))
-    ok(writer.call(remoting.PUT_ACCOUNT, account_fields(account)))
+    done(writer.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": name}).encode()))
+    done(writer.call(remoting.PUT_ACCOUNT, account_fields(account)))
     if step > 1:
-        ok(writer.call(remoting.DELETE_TOPIC, {"topic": f"Topic{step - 1}"}))
+        done(writer.call(remoting.DELETE_TOPIC, {"topic": f"Topic{step - 1}"}))
     if release != FIRST or not writer.bin:  # an old node must keep and pass on what it does not know
         with writer.client() as c:
-            ok(popping.set_mode(c, name, EVENTS))
+            done(popping.set_mode(c, name, EVENTS))
             modes.add((name, EVENTS))
             assert set(popping.modes(c)) == modes
     if release != FIRST:
@@ -350,7 +349,7 @@ def change_everything(release, writer, readers, step, modes):
     commit(writer, 0, step)
     assert writer.lock("holder") and not writer.lock("rival")
     with writer.client() as c:
-        ok(c.send(EVENTS, b"delayed %d" % step, 0, {"DELAY": 1}))
+        done(c.send(EVENTS, b"delayed %d" % step, 0, {"DELAY": 1}))
     for node in readers:
         node.wait_serving()
 
@@ -468,7 +467,7 @@ def upgrade_open_slave(ctx):
     wait_for("the master rejects it", lambda: "has not said" in master.status()["details"].get("problem 127.0.0.1", ""))
     slave.upgrade()
     with master.client() as c:
-        ok(c.send(TOPIC, b"x", 0))
+        done(c.send(TOPIC, b"x", 0))
     wait_for("it follows", lambda: slave.end() == master.end())
 
 

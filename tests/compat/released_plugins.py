@@ -5,10 +5,10 @@ import time
 
 from tests import harness
 from tests.compat import released_batches
-from tests.harness import attribute_site, guarded, remoting, web
+from tests.harness import attribute_site, done, guarded, remoting, web
 from tests.harness.findings import wait_found
 from tests.harness.pair import EXPIRING, SEGMENT, expire_to, log_min
-from tests.harness.pop_client import ok, send, texts
+from tests.harness.pop_client import send, texts
 
 PARKING_PROBE = 7001
 APPEND, INVOKE, ALLOCATORS = 7011, 7012, 7013
@@ -23,7 +23,7 @@ def check(scratch, keys_required, fixed, parking):
     with contextlib.closing(harness.runner.Context(None, "plugins", str(scratch))) as ctx:
         site = web.serve(ctx, config=config)
         broker = site.broker
-        ok(attribute_site.change(broker, "+keys=REQUIRED"))
+        done(attribute_site.change(broker, "+keys=REQUIRED"))
         assert attribute_site.keyless(broker) == {attribute_site.MESSAGE_ILLEGAL}
 
         broker.create_topic("Fixed", 3)
@@ -32,14 +32,16 @@ def check(scratch, keys_required, fixed, parking):
         assert "offsets are fixed" in broker.call(remoting.RESET_OFFSET, reset).remark
         assert site.scrape().one("example_queues", topic="Fixed") == 3
 
-        ok(broker.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields("Batches"), attributes="+queue.type=BatchCQ")))
+        done(
+            broker.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields("Batches"), attributes="+queue.type=BatchCQ"))
+        )
         broker.create_topic("Slow", 1)
         send(broker, ["far away"], "Slow")
         with broker.client() as c:
             header = c.send_header("Batches", 0, batch=True)
-            sent = ok(c.call(remoting.SEND_BATCH, header, guarded.batch({"KEYS": "first"}, {"KEYS": "second"})))
+            sent = done(c.call(remoting.SEND_BATCH, header, guarded.batch({"KEYS": "first"}, {"KEYS": "second"})))
             first = int(sent.ext["msgId"][16:32], 16)  # one more than the position of the batch
-            inner = ok(c.call(PARKING_PROBE, body=b"%d 1" % (first - 1)))
+            inner = done(c.call(PARKING_PROBE, body=b"%d 1" % (first - 1)))
             assert remoting.Record(inner.body).props["KEYS"] == "second"
 
             (scratch / "hold").touch()
@@ -48,7 +50,7 @@ def check(scratch, keys_required, fixed, parking):
             parked = c.start(remoting.PULL, pull)
             harness.wait_for("the read is parked", (scratch / "misses").exists)
             (scratch / "hold").unlink()
-            assert texts(remoting.records(ok(c.wait(parked)).body)) == ["far away"]
+            assert texts(remoting.records(done(c.wait(parked)).body)) == ["far away"]
 
 
 def check_1_5(scratch, derived, arrivals, watcher, sluggish):
@@ -67,15 +69,15 @@ def check_1_5(scratch, derived, arrivals, watcher, sluggish):
 
         broker.create_topic("Origin", 1)
         with broker.client() as c:
-            ok(c.send("Origin", b"x", 0, {"WHO": "unknown"}, group="Senders"))
-            ok(c.call(APPEND))
+            done(c.send("Origin", b"x", 0, {"WHO": "unknown"}, group="Senders"))
+            done(c.call(APPEND))
             broker.wait_dispatched()
             assert [r.props.get("WHO") for r in c.read_queue("Origin", 0)] == ["Senders", None]
-            ok(c.call(remoting.DELETE_TOPIC, {"topic": "Origin"}))
+            done(c.call(remoting.DELETE_TOPIC, {"topic": "Origin"}))
             broker.create_topic("Origin", 1)
             assert "its origin is deleted" in (c.call(APPEND).remark or "")
-            assert b'"Origin"' in ok(c.call(INVOKE)).body
-            assert "CONSISTENT_HASH" in ok(c.call(ALLOCATORS)).ext
+            assert b'"Origin"' in done(c.call(INVOKE)).body
+            assert "CONSISTENT_HASH" in done(c.call(ALLOCATORS)).ext
 
         send(broker, ["x" * 100_000] * 8, "Origin")
         expire_to(SEGMENT, broker)

@@ -1,10 +1,10 @@
 """What brokers keep and give up since release 1.2.0, alone or in a group: archived, compacted and deleted topics, and
 freed lite topics. A recording calls archive(), fill() and delete() in this order."""
 
-from tests.harness import archive_site, merged, remoting, wait_for
+from tests.harness import archive_site, done, merged, remoting, wait_for
 from tests.harness import lite_client as lite
 from tests.harness.pair import EXPIRING, log_min
-from tests.harness.pop_client import ok, put_group, send, texts
+from tests.harness.pop_client import put_group, send, texts
 
 CENTURY = "+reserve.time=876000"
 LEDGER, PRICES, READERS = "Ledger", "Prices", "LiteReaders"
@@ -60,7 +60,7 @@ def archive(master, *replicas):
 
 
 def recreate(master, topic):
-    ok(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
+    done(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
     create(master, topic)
     put(master, topic, "again", 1)
 
@@ -90,11 +90,11 @@ def delete(master, producers):
     with master.client() as c:  # these wait, and are deleted with their topic
         for properties in ({"DELAY": 4}, {"TIMER_DELAY_SEC": 30}, {"TRAN_MSG": "true", "PGROUP": producers}):
             sys_flag = 4 if "TRAN_MSG" in properties else 0
-            ok(c.send("PlainRecreated", b"dropped", 0, {"UNIQ_KEY": "dropped", **properties}, sys_flag=sys_flag))
+            done(c.send("PlainRecreated", b"dropped", 0, {"UNIQ_KEY": "dropped", **properties}, sys_flag=sys_flag))
     for topic in DELETED:
-        ok(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
+        done(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
     recreate(master, "PlainRecreated")
-    ok(master.call(remoting.DELETE_LITE, deletion("reused")))
+    done(master.call(remoting.DELETE_LITE, deletion("reused")))
     lite.put(master, "reused", 5, 6, 7)
     wait_for("the key index", lambda: served(master)["PlainRecreated by again"] == [0, ["again 0"]])
     found = served(master)

@@ -12,7 +12,7 @@ import zlib
 from pathlib import Path
 
 from tests.compat import released_batches, released_features, released_mirror, released_retention
-from tests.harness import Broker, archive_site, remoting, runner, toml, wait_for
+from tests.harness import Broker, archive_site, done, remoting, runner, toml, wait_for
 from tests.harness import cluster as clusters
 from tests.harness.mirrored import mirror_of
 
@@ -89,11 +89,6 @@ def unpack(archive, directory):
     return directory
 
 
-def ok(response):
-    assert response.code == 0, (response.code, response.remark)
-    return response
-
-
 def wait_equal(what, get, expected):
     def is_equal():
         with contextlib.suppress(AssertionError):  # a broker answers with an error until it has read its catalog
@@ -136,7 +131,7 @@ def member_of(cluster, group, topic, expression="*", kind="TAG"):
         "subscriptionDataSet": [subscription],
     }
     with remoting.Client(cluster.broker, 60) as c:
-        ok(
+        done(
             c.call(
                 remoting.HEARTBEAT,
                 body=json.dumps(
@@ -153,7 +148,7 @@ def wait_for_key(cluster, topic, key):
 
 
 def end_transaction(c, queue_offset, log_offset, key, outcome):
-    ok(
+    done(
         c.call(
             remoting.END_TRANSACTION,
             {
@@ -181,8 +176,8 @@ def contents(cluster, c):
         for path in Path(cluster.store).glob("consumequeue/*/*")
         if path.parent.name != "TENON_POP_JOURNAL"
     )
-    topics = remoting.java_json(ok(c.call(remoting.ALL_TOPICS)).body.decode())["topicConfigTable"]
-    groups = remoting.java_json(ok(c.call(remoting.ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
+    topics = remoting.java_json(done(c.call(remoting.ALL_TOPICS)).body.decode())["topicConfigTable"]
+    groups = remoting.java_json(done(c.call(remoting.ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
     with member_of(cluster, SQL_GROUP, TOPIC, SQL, "SQL92") as member:
         pull = {
             "consumerGroup": SQL_GROUP,
@@ -196,7 +191,7 @@ def contents(cluster, c):
             "subVersion": 1,
             "expressionType": "SQL92",
         }
-        filtered = [record.props["amount"] for record in remoting.records(ok(member.call(remoting.PULL, pull)).body)]
+        filtered = [record.props["amount"] for record in remoting.records(done(member.call(remoting.PULL, pull)).body)]
     return {
         "records": {
             f"{topic} {queue}": [record.sha[:16] for record in c.read_queue(topic, queue)] for topic, queue in queues
@@ -223,7 +218,7 @@ def write(scratch, source):
         with remoting.Client(cluster.broker) as c:
 
             def send(body, queue=0, sys_flag=0, **properties):
-                return ok(
+                return done(
                     c.send(
                         TOPIC,
                         body.encode(),
@@ -238,7 +233,7 @@ def write(scratch, source):
                 return int(response.ext["msgId"][16:], 16)
 
             def send_back(response, level):
-                ok(
+                done(
                     c.call(
                         remoting.SEND_BACK,
                         {
@@ -268,7 +263,7 @@ def write(scratch, source):
                 )
                 return head + body + struct.pack(">h", len(properties)) + properties
 
-            ok(
+            done(
                 c.call(
                     remoting.UPDATE_TOPIC,
                     {
@@ -281,7 +276,7 @@ def write(scratch, source):
                     },
                 )
             )
-            ok(c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": GROUP, "retryMaxTimes": 5}).encode()))
+            done(c.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": GROUP, "retryMaxTimes": 5}).encode()))
             with member_of(cluster, SQL_GROUP, TOPIC, SQL, "SQL92"):
                 plain = [
                     send(f"plain {n}", 1, TAGS="even" if n % 2 == 0 else "odd", KEYS=f"order-{n} all", amount=n)
@@ -289,8 +284,8 @@ def write(scratch, source):
                 ]
             for n in range(120):  # a second segment of the log and of the queue
                 send(f"filler {n}".ljust(600), 2)
-            ok(c.send(TOPIC, zlib.compress(b"compressed" * 1000), 2, sys_flag=1))
-            ok(
+            done(c.send(TOPIC, zlib.compress(b"compressed" * 1000), 2, sys_flag=1))
+            done(
                 c.call(
                     remoting.SEND_BATCH,
                     c.send_header(TOPIC, 0, batch=True),
@@ -305,7 +300,7 @@ def write(scratch, source):
             send_back(plain[0], 1)
             send_back(plain[2], -1)
             for queue, offset in enumerate((2, 7)):
-                ok(
+                done(
                     c.call(
                         remoting.UPDATE_OFFSET,
                         {"consumerGroup": GROUP, "topic": TOPIC, "queueId": queue, "commitOffset": offset},
@@ -325,13 +320,13 @@ def write(scratch, source):
             released_mirror.start(source, copy := released_mirror.Copy(cluster, cluster.namesrv))
             retention = released_retention.delete(cluster, PRODUCERS)
             released_mirror.schedule(source, copy)
-            ok(
+            done(
                 c.call(
                     remoting.UPDATE_CONFIG,
                     body="".join(f"{key}={value}\n" for key, value in CHANGED_SETTINGS.items()).encode(),
                 )
             )
-            ok(
+            done(
                 c.call(
                     remoting.RECALL,
                     {
@@ -361,7 +356,7 @@ def check_checksums(scratch):
     try:
         with cluster.client() as c:
             for sound in (40, 60, 119):
-                ok(c.pull(TOPIC, 2, sound, 1))
+                done(c.pull(TOPIC, 2, sound, 1))
             assert "is damaged" in (c.pull(TOPIC, 2, 50, 1).remark or ""), "the release's checksums are not used"
     finally:
         cluster.stop()
@@ -467,7 +462,7 @@ def check(scratch, written, source):
             }
             for name in written.keys() - {"features", "retention", "batches"}:
                 assert found[name] == written[name], f"{name}: {found[name]} instead of {written[name]}"
-            settings = set(ok(c.call(remoting.GET_CONFIG)).body.decode().splitlines())
+            settings = set(done(c.call(remoting.GET_CONFIG)).body.decode().splitlines())
             assert settings >= {f"{key}={value}" for key, value in CHANGED_SETTINGS.items()}, (
                 "the changed settings are lost"
             )
@@ -499,7 +494,7 @@ def check(scratch, written, source):
             clusters.wait_for("the pending messages", lambda: set(arrived()) >= set(PENDING), 60, 0.1)
             time.sleep(2)  # for what would come a second time
             assert arrived() == sorted(PENDING), arrived()
-            assert ok(c.send(TOPIC, b"new", 1)).ext["queueOffset"] == str(len(written["records"][f"{TOPIC} 1"]))
+            assert done(c.send(TOPIC, b"new", 1)).ext["queueOffset"] == str(len(written["records"][f"{TOPIC} 1"]))
         if "features" in written:
             assert "serviceProgress" not in cluster.process.text(), "the features do not take their checkpoints"
             released_features.check(cluster, cluster.namesrv, written["features"])

@@ -3,6 +3,7 @@ modules."""
 
 from tests.harness.cluster import free_port
 from tests.harness.program import explaining, main
+from tests.harness.remoting import done
 from tests.harness.runner import case
 from tests.harness.sanitizers import sized
 from tests.harness.servers import (
@@ -30,6 +31,7 @@ __all__ = [
     "Server",
     "arguments",
     "case",
+    "done",
     "explaining",
     "free_port",
     "main",

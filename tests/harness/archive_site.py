@@ -7,8 +7,8 @@ import pathlib
 
 from tests.harness import remoting
 from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, expire_to, succeeds
+from tests.harness.remoting import done
 from tests.harness.servers import Broker, merged, tool, topic_fields, wait_for
-from tests.harness.web import done
 
 LONG, COMPACT = "+reserve.time=9600", "+cleanup.policy=COMPACTION"
 FILLER = "Filler"

@@ -6,8 +6,7 @@ import ssl
 
 from tests.harness import guarded, remoting
 from tests.harness.grpc_wire import Client
-from tests.harness.guarded import done
-from tests.harness.remoting import POLLING_INFO, UPDATE_TOPIC
+from tests.harness.remoting import POLLING_INFO, UPDATE_TOPIC, done
 from tests.harness.servers import Broker, NameServer, free_port, topic_fields, wait_for
 from tests.harness.web import Scrape, fetch
 

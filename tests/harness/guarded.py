@@ -10,6 +10,7 @@ import struct
 from pathlib import Path
 
 from tests.harness import remoting, servers
+from tests.harness.remoting import done
 from tests.harness.servers import topic_fields
 
 REFUSAL = "org.apache.rocketmq.acl.common.AclException: "
@@ -103,11 +104,6 @@ def refusal(answer):
 
 def refused(answer, reason=""):
     assert refusal(answer) is not None and reason in refusal(answer), (answer.code, answer.remark, reason)
-
-
-def done(answer):
-    assert answer.code == 0, (answer.code, answer.remark)
-    return answer
 
 
 def position(answer):

@@ -4,7 +4,7 @@ import json
 import time
 from pathlib import Path
 
-from tests.harness.pop_client import ok
+from tests.harness.remoting import done
 
 REVIVE = "rmq_sys_REVIVE_LOG_DefaultCluster"
 
@@ -26,5 +26,5 @@ def note_pop(broker, group, first, count, invisible_ms, acknowledged=()):
     with broker.client() as c:
         for tag, members in records:
             properties = {"TAGS": tag, "TIMER_DELAY_MS": max(invisible_ms, 600_000)}
-            ok(c.send(REVIVE, json.dumps(pop | members).encode(), 0, properties))
+            done(c.send(REVIVE, json.dumps(pop | members).encode(), 0, properties))
     broker.wait_dispatched()

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from tests.harness import pop_client, remoting, web
 from tests.harness.cluster import ROOT, wait_for
+from tests.harness.remoting import done
 from tests.harness.servers import topic_fields
-from tests.harness.web import done
 
 RECORDING = Path(ROOT, "tests", "data", "metrics", "java-5.5.0.json")
 TOPICS = ("Orders", "Jobs", "Payments", "Reminders")

@@ -4,7 +4,8 @@ import json
 import os
 
 from tests.harness import remoting
-from tests.harness.pop_client import Consumer, numbers, ok, put_group, send
+from tests.harness.pop_client import Consumer, numbers, put_group, send
+from tests.harness.remoting import done
 from tests.harness.servers import merged, topic_fields, verdict, wait_for
 
 PARENT = "Chats"
@@ -17,7 +18,7 @@ def with_lite(config=None, **options):
 
 
 def put_parent(broker, minutes=-1, parent=PARENT):
-    ok(
+    done(
         verdict(
             broker,
             remoting.UPDATE_TOPIC,
@@ -42,11 +43,11 @@ def put(broker, name, *bodies, queue=0):
 def put_each(client, names, body=b"0"):
     """One message for each, all at once."""
     for opaque in [client.start(remoting.SEND, client.send_header(PARENT, 0, {NAME: name}), body) for name in names]:
-        ok(client.wait(opaque))
+        done(client.wait(opaque))
 
 
 def ask(broker, code, **fields):
-    return json.loads(ok(broker.call(code, {"topic": PARENT, **fields})).body)
+    return json.loads(done(broker.call(code, {"topic": PARENT, **fields})).body)
 
 
 def delete(broker, *names):
@@ -63,7 +64,7 @@ def on_disk(broker):
 
 
 def with_offsets(broker):
-    table = remoting.java_json(ok(broker.call(remoting.ALL_OFFSETS)).body.decode())["offsetTable"]
+    table = remoting.java_json(done(broker.call(remoting.ALL_OFFSETS)).body.decode())["offsetTable"]
     return {key.split("@")[0].split("$")[2] for key in table if key.startswith("%LMQ%$")} - {""}
 
 
@@ -76,7 +77,7 @@ def stored(broker, name):
 class Subscriber(Consumer):
     def __init__(self, broker, names=(), group="G", client="c", parent=PARENT):
         super().__init__(broker, group, parent, clientId=client)
-        ok(self.subscribe(names, "COMPLETE_ADD"))
+        done(self.subscribe(names, "COMPLETE_ADD"))
 
     def subscribe(self, names, action="PARTIAL_ADD", **more):
         change = {

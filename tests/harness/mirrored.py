@@ -11,6 +11,7 @@ from pathlib import Path
 from tests.harness import guarded, remoting
 from tests.harness.pair import succeeds
 from tests.harness.raft_group import Group
+from tests.harness.remoting import done
 from tests.harness.servers import GONE, Broker, NameServer, free_port, merged, tool, topic_fields, wait_for
 
 # Beside the names that it copies, the manual gives the mirror's account these rights.
@@ -132,7 +133,7 @@ class Site:
                 assert response.code in (0, 20, 21), response
                 got += remoting.records(response.body)
                 at = int(response.ext["nextBeginOffset"])
-            guarded.done(c.call(remoting.UPDATE_OFFSET, {**fields, "commitOffset": at}))
+            done(c.call(remoting.UPDATE_OFFSET, {**fields, "commitOffset": at}))
         return got
 
     def fill(self, segments):

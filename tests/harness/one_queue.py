@@ -19,11 +19,6 @@ def for_each(name, variants):
     return register
 
 
-def done(response):
-    assert response.code == 0, (response.code, response.remark)
-    return response
-
-
 def fill(broker, prefix, count):
     """Returns the bodies, once they can be read. A pair's master stores them also without its slave."""
     names = [f"{prefix}{n}" for n in range(count)]

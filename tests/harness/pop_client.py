@@ -4,17 +4,13 @@ import base64
 import json
 
 from tests.harness import remoting
+from tests.harness.remoting import done
 from tests.harness.servers import HANG, Broker, merged, topic_fields, wait_for
 
 INVALID, STALE, FULL, NOTHING = 29, 208, 209, 210
 FEATURE = "tenon.feature.pop"
 LONG = 3_600_000  # an invisible time that no case outlives
 POLL = 60_000
-
-
-def ok(response):
-    assert response.code == 0, (response.code, response.remark)
-    return response
 
 
 def with_options(config=None, **options):
@@ -29,17 +25,17 @@ def lone_broker(ctx, config=None, queues=1, start=True):
 
 
 def typed_topic(broker, topic, kind, queues=1):
-    ok(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(topic, queues), attributes=f"+message.type={kind}")))
+    done(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(topic, queues), attributes=f"+message.type={kind}")))
 
 
 def put_group(broker, group="G", **settings):
-    ok(broker.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": group, **settings}).encode()))
+    done(broker.call(remoting.UPDATE_GROUP, body=json.dumps({"groupName": group, **settings}).encode()))
 
 
 def send(broker, bodies, topic="T", queue=0, **properties):
     """Returns the responses once the messages can be read."""
     with broker.client() as c:
-        responses = [ok(c.send(topic, str(body).encode(), queue, properties)) for body in bodies]
+        responses = [done(c.send(topic, str(body).encode(), queue, properties)) for body in bodies]
         last = responses[-1].ext
         wait_for(
             "the messages are in their queue",
@@ -114,11 +110,11 @@ class Consumer:
 
     def ack(self, *messages, **fields):
         for message in messages:
-            ok(self.by_handle(remoting.ACK, message, **fields))
+            done(self.by_handle(remoting.ACK, message, **fields))
 
     def change(self, message, invisible=0, **fields):
         """The new handle."""
-        return ok(self.by_handle(remoting.CHANGE_INVISIBLE, message, invisibleTime=invisible, **fields)).ext[
+        return done(self.by_handle(remoting.CHANGE_INVISIBLE, message, invisibleTime=invisible, **fields)).ext[
             "extraInfo"
         ]
 
@@ -147,7 +143,7 @@ class Consumer:
         return self.client.call(code, {**self.names, "queueId": queue, "offset": offset})
 
     def state(self, offset, queue=0):
-        return ok(self.about(remoting.MESSAGE_STATE, offset, queue)).ext["state"]
+        return done(self.about(remoting.MESSAGE_STATE, offset, queue)).ext["state"]
 
     def committed(self, queue=0):
         return int(
@@ -160,13 +156,13 @@ class Consumer:
         wait_for(
             f"{count} requests wait",
             lambda: (
-                ok(self.client.call(remoting.POLLING_INFO, {**self.names, "queueId": -1})).ext["pollingNum"]
+                done(self.client.call(remoting.POLLING_INFO, {**self.names, "queueId": -1})).ext["pollingNum"]
                 == str(count)
             ),
         )
 
     def reset(self, offset, queue=0):
-        ok(
+        done(
             self.client.call(
                 remoting.RESET_OFFSET,
                 {

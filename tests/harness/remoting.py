@@ -58,6 +58,12 @@ def java_json(text):
     return json.loads(re.sub(r"([{,]\s*)(-?\d+)\s*:", r'\1"\2":', text))
 
 
+def done(response):
+    """Asserts that a request has succeeded, and returns its response."""
+    assert response.code == 0, (response.code, response.remark)
+    return response
+
+
 class Closed(Exception):
     """The peer closed the connection."""
 

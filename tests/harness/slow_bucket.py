@@ -9,7 +9,7 @@ import struct
 
 from tests.harness import remoting
 from tests.harness.pair import inject_faults
-from tests.harness.web import done
+from tests.harness.remoting import done
 
 Request = collections.namedtuple("Request", "verb bytes path")
 

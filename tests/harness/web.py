@@ -9,7 +9,7 @@ import re
 import subprocess
 
 from tests.harness import cluster
-from tests.harness.remoting import HEARTBEAT, QUERY_OFFSET, SEND_BACK, UPDATE_GROUP, UPDATE_OFFSET
+from tests.harness.remoting import HEARTBEAT, QUERY_OFFSET, SEND_BACK, UPDATE_GROUP, UPDATE_OFFSET, done
 from tests.harness.servers import HANG, Broker, free_port, merged, toml, wait_for
 
 ADMIN, READER = ("operator", "operator-secret"), ("analyst", "analyst-secret")
@@ -28,11 +28,6 @@ accounts:
 """
 PEER = {"peer": {"access_key": ADMIN[0], "secret_key": ADMIN[1]}}
 Response = collections.namedtuple("Response", "status text headers")
-
-
-def done(answer):
-    assert answer.code == 0, (answer.code, answer.remark)
-    return answer
 
 
 def fetch(address, path, method="GET", body=None, account=None, **headers):

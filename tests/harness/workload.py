@@ -6,8 +6,8 @@ import itertools
 import struct
 
 from tests.harness import packed, remoting
-from tests.harness.pop_client import NOTHING, Consumer, ok, put_group
-from tests.harness.remoting import ACK, DELETE_TOPIC, END_TRANSACTION, SEND, SEND_BACK, UPDATE_TOPIC
+from tests.harness.pop_client import NOTHING, Consumer, put_group
+from tests.harness.remoting import ACK, DELETE_TOPIC, END_TRANSACTION, SEND, SEND_BACK, UPDATE_TOPIC, done
 from tests.harness.servers import topic_fields, wait_for
 
 HALF, COMMIT, ROLLBACK = 4, 8, 12
@@ -125,7 +125,7 @@ class Workload:
         with master.client() as c:
             for _ in range(5):
                 wait_for("a message is acknowledged", lambda: c.send(AGAIN, b"deleted", 0).code == 0)
-        ok(master.call(DELETE_TOPIC, {"topic": AGAIN}))
+        done(master.call(DELETE_TOPIC, {"topic": AGAIN}))
         for topic, queues in QUEUES.items():
             fields = dict(topic_fields(topic, queues), attributes=ATTRIBUTES.get(topic, ""))
             wait_for(f"the creation of {topic}", lambda fields=fields: master.call(UPDATE_TOPIC, fields).code == 0)

@@ -10,11 +10,11 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, cluster, remoting, tool, wait_for
+from tests.harness import Broker, case, cluster, done, remoting, tool, wait_for
 from tests.harness.findings import findings, wait_ended, wait_found
 from tests.harness.pair import EXPIRING, Pair, expire_all_but_the_last_segment, log_min, succeeds
 from tests.harness.remoting import DELETE_EXPIRED, END_TRANSACTION, MAX_OFFSET, PLUGIN_STATUS, PULL, RUNTIME_INFO
-from tests.harness.web import Web, done
+from tests.harness.web import Web
 
 FILTERING = {"topics": {"property_filter": True}}
 

@@ -15,8 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests import harness
-from tests.harness import HANG, case, cluster, conf_files, free_port, guarded, remoting, wait_for
-from tests.harness.guarded import ADMIN, APP, done
+from tests.harness import HANG, case, cluster, conf_files, done, free_port, guarded, remoting, wait_for
+from tests.harness.guarded import ADMIN, APP
 
 ASK_VERSION, CRASH, COUNT = 4711, 4712, 4713
 NOT_FOUND, RETRY, NO_FILTER = 19, 20, 27

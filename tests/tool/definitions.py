@@ -7,9 +7,9 @@ import tomllib
 from pathlib import Path
 
 from tests import harness
-from tests.harness import guarded
+from tests.harness import done, guarded
 from tests.harness.clients import Missing
-from tests.harness.guarded import ADMIN, APP, done, refused
+from tests.harness.guarded import ADMIN, APP, refused
 from tests.harness.pop_client import send
 from tests.harness.raft_group import PLUGIN, Group, Node
 from tests.tool.draining import AT_ONCE, commit, counts, wait_left, wait_permissions

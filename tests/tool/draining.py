@@ -4,9 +4,10 @@ import json
 import subprocess
 
 from tests import harness
+from tests.harness import done
 from tests.harness import lite_client as lite
 from tests.harness.guarded import position
-from tests.harness.pop_client import Consumer, ok, send
+from tests.harness.pop_client import Consumer, send
 from tests.tool.support import HANG, Site, remoting, rows, wait_for
 
 case = harness.case
@@ -14,7 +15,7 @@ AT_ONCE = ("--quiet", "0s")
 
 
 def commit(broker, group, topic, queue, offset):
-    ok(
+    done(
         broker.call(
             remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}
         )
@@ -128,10 +129,10 @@ def drain_counts_everything(ctx):
     commit(b, "pulls", "T", 0, 0)  # broker-a has no offset of it
     with a.client() as c:
         for level in (1, 2, -1):
-            ok(c.call(remoting.SEND_BACK, {"offset": first, "group": "pulls", "delayLevel": level}))
-        ok(c.send("T", b"delayed", 0, {"DELAY": 2}))
-        ok(c.send("T", b"scheduled", 0, {"TIMER_DELAY_SEC": 3600}))
-        half = ok(c.send("T", b"half", 0, {"TRAN_MSG": "true", "PGROUP": "p"}))
+            done(c.call(remoting.SEND_BACK, {"offset": first, "group": "pulls", "delayLevel": level}))
+        done(c.send("T", b"delayed", 0, {"DELAY": 2}))
+        done(c.send("T", b"scheduled", 0, {"TIMER_DELAY_SEC": 3600}))
+        half = done(c.send("T", b"half", 0, {"TRAN_MSG": "true", "PGROUP": "p"}))
     held = Consumer(a, "pops").take(2)
     waiting = {("retries", "", ""): 1, ("delayed", "", ""): 1, ("scheduled", "", ""): 1, ("unread", "Lonely", ""): 1}
     left = {
@@ -154,7 +155,7 @@ def drain_counts_everything(ctx):
     commit(a, "pulls", "T", 0, 3)
     commit(a, "pulls", "%RETRY%pulls", 0, 1)
     site("dlq", "discard", "pulls", "--all")
-    ok(
+    done(
         a.call(
             remoting.END_TRANSACTION,
             {
@@ -179,13 +180,13 @@ def drain_counts_everything(ctx):
     )
     shrink = ("topic", "create", "New", "--queues", 1, "--dry-run")
     with a.client() as c:
-        ok(c.send("New", b"for the queue that stays", 0, {"TIMER_DELAY_SEC": 3600}))
+        done(c.send("New", b"for the queue that stays", 0, {"TIMER_DELAY_SEC": 3600}))
         wait_for(
             "what waits for other queues keeps none open",
             lambda: "broker-a: change queues from 8 to 1" in site(*shrink).out,
             every=0.3,
         )
-        ok(c.send("New", b"delayed", 1, {"DELAY": 2}))
+        done(c.send("New", b"delayed", 1, {"DELAY": 2}))
     wait_for(
         "that one does",
         lambda: "routes: 2 delayed messages of the broker may be bound for them;" in site(*shrink).out,
@@ -226,7 +227,7 @@ def drain_needs_every_member(ctx):
         "cluster"
     ]
     with site.namesrv.client() as c:
-        ok(
+        done(
             c.call(
                 remoting.REGISTER_BROKER,
                 {
@@ -277,7 +278,7 @@ def compacted(ctx):
 def set_counts(broker, write, read, topic="T"):
     """As mqadmin does."""
     fields = {**harness.topic_fields(topic, read), "writeQueueNums": write}
-    ok(broker.call(remoting.UPDATE_TOPIC, fields))
+    done(broker.call(remoting.UPDATE_TOPIC, fields))
 
 
 @case("drain-counts-groups-that-read-elsewhere")
@@ -288,7 +289,7 @@ def groups_that_read_elsewhere(ctx):
     for topic in ("T", "Other"):
         site("topic", "create", topic, "--queues", 2)
     failed = position(send(a, range(3), queue=1)[0])
-    ok(a.call(remoting.SEND_BACK, {"offset": failed, "group": "failing", "delayLevel": 1}))
+    done(a.call(remoting.SEND_BACK, {"offset": failed, "group": "failing", "delayLevel": 1}))
     wait_for("the retry", lambda: site.json("topic", "show", "%RETRY%failing", code=None).get("messages") == 1)
     commit(a, "done", "T", 1, 3)
     commit(a, "done", "%RETRY%failing", 0, 1)
@@ -300,7 +301,7 @@ def groups_that_read_elsewhere(ctx):
             {"groupName": group, "messageModel": "CLUSTERING", "subscriptionDataSet": [subscription]}
             for group in ("pulls", "pops")
         ]
-        ok(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": "c", "consumerDataSet": members}).encode()))
+        done(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": "c", "consumerDataSet": members}).encode()))
         site("broker", "drain", "broker-a", "--force")
         wait_left(site, {("lag", "T", "pulls"): 2, ("in-flight", "T", "pops"): 3, ("retries", "%RETRY%failing", ""): 1})
         said = site("topic", "create", "T", "--queues", 1, *AT_ONCE).err
@@ -372,7 +373,7 @@ def broadcasting(ctx):
     member = {"groupName": "all", "messageModel": "BROADCASTING", "subscriptionDataSet": [subscription]}
     with a.client() as fast, a.client() as slow:
         for name, c in (("fast", fast), ("slow", slow)):
-            ok(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": name, "consumerDataSet": [member]}).encode()))
+            done(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": name, "consumerDataSet": [member]}).encode()))
         wait_for("one has read them", lambda: fast.pull("T", 1, 0, group="all").ext.get("nextBeginOffset") == "3")
         site("broker", "drain", "broker-a", "--force")
         site("broker", "drain", "broker-a", "--status", *AT_ONCE, code=1)

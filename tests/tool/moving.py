@@ -6,10 +6,11 @@ from collections import Counter
 from pathlib import Path
 
 from tests import harness
+from tests.harness import done
 from tests.harness.clients import Missing
 from tests.harness.findings import wait_ended, wait_found
 from tests.harness.guarded import position
-from tests.harness.pop_client import ok, send, texts
+from tests.harness.pop_client import send, texts
 from tests.harness.raft_group import PLUGIN, Group
 from tests.tool.draining import AT_ONCE, commit, wait_left
 from tests.tool.support import Site, cluster, remoting, wait_for
@@ -27,7 +28,7 @@ IN_AN_HOUR, LEVEL_OF_AN_HOUR = {"TIMER_DELAY_SEC": 3600}, {"DELAY": 2}
 
 def put(broker, body, when, topic="T", queue=0):
     with broker.client() as c:
-        return ok(c.send(topic, body.encode(), queue, {"UNIQ_KEY": body, "KEYS": body, **when}))
+        return done(c.send(topic, body.encode(), queue, {"UNIQ_KEY": body, "KEYS": body, **when}))
 
 
 def stored(broker, topic, queue=0):
@@ -56,7 +57,7 @@ def patiently(broker, code, fields=None, body=b""):
     """As the tool, which repeats a request while the broker is busy."""
     responses = []
     wait_for(f"request {code}", lambda: responses.append(broker.call(code, fields, body)) or responses[-1].code != 2)
-    return ok(responses[-1])
+    return done(responses[-1])
 
 
 def withdraw(broker, topics=b"T"):
@@ -80,14 +81,14 @@ def every_kind(ctx):
     put(a, "gone-too", LEVEL_OF_AN_HOUR, "Gone")
     sent = {name: put(a, name, IN_AN_HOUR, queue=3) for name in ("scheduled", "recalled", "by-handle", "by-key")}
     put(a, "delayed", LEVEL_OF_AN_HOUR)
-    ok(
+    done(
         a.call(
             remoting.SEND_BACK,
             {"offset": position(send(a, ["retry"], UNIQ_KEY="retry")[0]), "group": "g", "delayLevel": 2},
         )
     )
     commit(a, "g", "T", 0, 1)
-    ok(patiently(a, remoting.RECALL, {"topic": "T", "recallHandle": sent["recalled"].ext["recallHandle"]}))
+    done(patiently(a, remoting.RECALL, {"topic": "T", "recallHandle": sent["recalled"].ext["recallHandle"]}))
     site("topic", "delete", "Gone")
     site("topic", "create", "Gone")
     moved = {"scheduled", "by-handle", "by-key", "delayed", "retry"}
@@ -97,8 +98,11 @@ def every_kind(ctx):
         assert why in site(*MOVE[:-1], target, "--force", code=1).err
     assert "to broker-b" in site(*MOVE, "--force", "--dry-run").out
     assert waiting(site, "broker-a") == before and not a.status()["draining_since_ms"]
-    done = site(*MOVE, "--force")
-    assert "5 waiting messages moved" in done.out and "messages for Lonely stay" in done.err, (done.out, done.err)
+    result = site(*MOVE, "--force")
+    assert "5 waiting messages moved" in result.out and "messages for Lonely stay" in result.err, (
+        result.out,
+        result.err,
+    )
     assert wait_waiting(site, "broker-b", moved) == {name: before[name] for name in moved}
     wait_left(site, {("scheduled", "", ""): 1})
     assert {r.body.decode(): (r.props["REAL_TOPIC"], r.props["REAL_QID"], r.reconsume) for r in stored(b, TIMER)} == {
@@ -147,7 +151,7 @@ def taken_up_again(ctx):
     assert withdraw(a, b"T\nGone\nLost") == 3
     site("topic", "delete", "Gone")
     site("topic", "create", "Gone")
-    ok(b.call(remoting.DELETE_TOPIC, {"topic": "Lost"}))
+    done(b.call(remoting.DELETE_TOPIC, {"topic": "Lost"}))
     for broker in (a, b):
         broker.kill()
         broker.start()
@@ -195,11 +199,11 @@ def falling_due(ctx):
     soon, later = 1200, 1200
     with a.client() as c:
         for i in range(later):
-            ok(c.send("T", b"later", 0, {"N": i, **(IN_AN_HOUR if i % 2 else LEVEL_OF_AN_HOUR)}))
+            done(c.send("T", b"later", 0, {"N": i, **(IN_AN_HOUR if i % 2 else LEVEL_OF_AN_HOUR)}))
         begin_ms = time.time_ns() // 1_000_000 + 500
         due = {str(i): begin_ms + 4 * i for i in range(soon)}
         for body, ms in due.items():
-            ok(c.send("T", body.encode(), 0, {"TIMER_DELIVER_MS": ms}))
+            done(c.send("T", body.encode(), 0, {"TIMER_DELIVER_MS": ms}))
     tool = site.start(*MOVE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     with b.client() as c:
         wait_for("the first arrival", lambda: c.offset(remoting.MAX_OFFSET, TIMER, 0) > 0, every=0.002)

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from tests import harness
-from tests.harness import guarded, remoting
-from tests.harness.guarded import APP, done, refused
+from tests.harness import done, guarded, remoting
+from tests.harness.guarded import APP, refused
 from tests.harness.pop_client import send
 from tests.harness.web import ADMIN, PEER, serve
 from tests.tool.definitions import GuardedSite, send_as

@@ -7,8 +7,7 @@ import time
 
 from tests.bench.common import Failure, clusters
 from tests.bench.compare.machine import cpu_seconds
-from tests.harness import packed, remoting
-from tests.harness.pop_client import ok
+from tests.harness import done, packed, remoting
 from tests.harness.servers import topic_fields
 
 from .cold import SOON
@@ -37,7 +36,7 @@ def due(site: RemotingSite) -> Figures:
         time.sleep(max(0, second - time.time()))
         clusters.wait_for("all are delivered", lambda: delivered() >= total, PATIENCE, 0.2)
         stored = [
-            remoting.records(ok(c.pull("Due0", queue, offset, 1)).body)[0].stored / 1000
+            remoting.records(done(c.pull("Due0", queue, offset, 1)).body)[0].stored / 1000
             for queue in range(QUEUES)
             if (end := c.offset(remoting.MAX_OFFSET, "Due0", queue))
             for offset in (0, end - 1)
@@ -54,7 +53,7 @@ def send_batch(c: remoting.Client, topic: str, queue: int, bodies: list[bytes]) 
         for i, body in enumerate(bodies)
     )
     frame = packed.zstd(entries)
-    ok(packed.send(c, c.send_header(topic, queue, batch=True), entries, "zstd", frame))
+    done(packed.send(c, c.send_header(topic, queue, batch=True), entries, "zstd", frame))
     return len(frame)
 
 
@@ -64,13 +63,13 @@ def batches(site: Tenon) -> Figures:
     with site.client() as c:
         for queues in (16, 20):
             topic, rng = f"Batches{queues}", random.Random(queues)
-            ok(c.call(remoting.UPDATE_TOPIC, dict(topic_fields(topic, queues), attributes=packed.ATTRIBUTES)))
+            done(c.call(remoting.UPDATE_TOPIC, dict(topic_fields(topic, queues), attributes=packed.ATTRIBUTES)))
             bodies = [[rng.randbytes(32).hex().encode() * 2 for _ in range(each)] for _ in range(queues)]
             for queue in range(queues):
                 send_batch(c, topic, queue, bodies[queue])
             clusters.wait_for("the batches can be read", lambda: c.offset(remoting.MAX_OFFSET, topic, queues - 1))
             before = cpu_seconds([site.pid])
-            pulled = {(q, at): ok(c.pull(topic, q, at)) for at in range(0, each, 32) for q in range(queues)}
+            pulled = {(q, at): done(c.pull(topic, q, at)) for at in range(0, each, 32) for q in range(queues)}
             cpu = cpu_seconds([site.pid]) - before
             yield Figure(f"{queues} queues: broker's µs a message", cpu * 1e6 / (queues * each))
             for (queue, at), response in pulled.items():
@@ -81,7 +80,7 @@ def batches(site: Tenon) -> Figures:
 def filtered(site: Tenon) -> Figures:
     bodies, total = [bytes(2**17)] * 15, site.scaled(64)
     with site.client() as c:
-        ok(c.call(remoting.UPDATE_TOPIC, dict(topic_fields("Zeros", 1), attributes=packed.ATTRIBUTES)))
+        done(c.call(remoting.UPDATE_TOPIC, dict(topic_fields("Zeros", 1), attributes=packed.ATTRIBUTES)))
         yield count("compressed, kB", sum(send_batch(c, "Zeros", 0, bodies) for _ in range(total)) / 1e3)
         end = total * len(bodies)
         clusters.wait_for("the batches can be read", lambda: c.offset(remoting.MAX_OFFSET, "Zeros", 0) == end)

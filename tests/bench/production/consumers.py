@@ -14,8 +14,8 @@ from collections.abc import Iterator
 
 from tests.bench.common import Failure, clusters
 from tests.bench.compare.machine import cpu_seconds
-from tests.harness import remoting
-from tests.harness.pop_client import FULL, NOTHING, ok
+from tests.harness import done, remoting
+from tests.harness.pop_client import FULL, NOTHING
 from tests.harness.remoting import ACK, HEARTBEAT, MAX_OFFSET, POP, PULL, QUERY_OFFSET, UPDATE_OFFSET
 
 from . import costs
@@ -90,7 +90,7 @@ def rejected(clients: list[remoting.Client]) -> int:
     for at in range(0, len(clients), 200):
         calls = {c: c.start(MAX_OFFSET, {"topic": "T0", "queueId": 0}) for c in clients[at : at + 200]}
         for c, call in calls.items():
-            ok(c.wait(call))
+            done(c.wait(call))
     responses = [response for c in clients for response in c.early.values() if response.code != NOTHING]
     if odd := [response[:3] for response in responses if response.code not in (BUSY, FULL)]:
         raise Failure(f"{len(odd)} requests neither waited nor were rejected, such as {odd[0]}")
@@ -115,7 +115,7 @@ def memory(site: RemotingSite) -> Figures:
     site.add_topics([f"%RETRY%G{i}" for i in range(groups)], 1)  # Heartbeats would create them one by one.
     with waiting(site, PULL, catch_up(site, subscriptions), QUEUES) as clients:
         for i, c in enumerate(clients):
-            ok(c.call(HEARTBEAT, {}, heartbeat(subscriptions[i - i % 5 : i - i % 5 + 5], i)))
+            done(c.call(HEARTBEAT, {}, heartbeat(subscriptions[i - i % 5 : i - i % 5 + 5], i)))
         yield count("memory before a scrape, MB", costs.memory_mb(site.pid))
         times = []
         for _ in range(3):
@@ -151,7 +151,7 @@ def pop_delays(site: RemotingSite, total: int, rate: int) -> list[float]:
         while len(delays) < total and time.monotonic() < end:
             response = c.call(POP, pop_fields(names, 1000))
             now = time.monotonic_ns()
-            records = [] if response.code == NOTHING else remoting.records(ok(response).body)
+            records = [] if response.code == NOTHING else remoting.records(done(response).body)
             for record in records:
                 number, due = struct.unpack_from("qq", record.body)
                 if number in delays:
@@ -162,7 +162,7 @@ def pop_delays(site: RemotingSite, total: int, rate: int) -> list[float]:
                 acks.append(c.start(ACK, {**names, "queueId": 0, "offset": record.offset, "extraInfo": handle}))
         sending.result()
         for ack in acks:
-            ok(c.wait(ack))
+            done(c.wait(ack))
     if len(delays) != total:
         raise Failure(f"POP delivered {len(delays)} of {total} messages")
     return sorted(delays.values())

@@ -18,8 +18,7 @@ from pathlib import Path
 
 from tests.bench.common import Failure, clusters, run, say
 from tests.bench.compare import kafka
-from tests.harness import remoting
-from tests.harness.pop_client import ok
+from tests.harness import done, remoting
 from tests.harness.remoting import MAX_OFFSET, UPDATE_GROUPS, UPDATE_TOPICS
 
 from . import costs
@@ -180,17 +179,17 @@ class RemotingSite(Site):
         responses, rest = [], iter(requests)
         with self.client() as c:
             while calls := [c.start(code, fields) for fields in itertools.islice(rest, 200)]:
-                responses += [ok(c.wait(call)) for call in calls]
+                responses += [done(c.wait(call)) for call in calls]
         return responses
 
     def add_topics(self, names: list[str], queues: int) -> None:
         configs = [{"topicName": name, "readQueueNums": queues, "writeQueueNums": queues, "perm": 6} for name in names]
         with self.client() as c:
-            ok(c.call(UPDATE_TOPICS, {}, json.dumps({"topicConfigList": configs}).encode()))
+            done(c.call(UPDATE_TOPICS, {}, json.dumps({"topicConfigList": configs}).encode()))
 
     def add_groups(self, names: list[str]) -> None:
         with self.client() as c:
-            ok(c.call(UPDATE_GROUPS, {}, json.dumps({"groupConfigList": [{"groupName": n} for n in names]}).encode()))
+            done(c.call(UPDATE_GROUPS, {}, json.dumps({"groupConfigList": [{"groupName": n} for n in names]}).encode()))
 
     def find_master(self) -> None:
         def takes_sends() -> bool:
@@ -211,7 +210,7 @@ class RemotingSite(Site):
 
     def wait_until_readable(self) -> None:
         with self.client() as c:
-            last = int(ok(c.send(PROBES, b"probe", 0)).ext["queueOffset"])
+            last = int(done(c.send(PROBES, b"probe", 0)).ext["queueOffset"])
             clusters.wait_for("the dispatch", lambda: c.offset(MAX_OFFSET, PROBES, 0) > last, PATIENCE, 0.005)
 
     def scrape(self) -> bytes:

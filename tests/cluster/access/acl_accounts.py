@@ -5,8 +5,8 @@ import resource
 import stat
 import subprocess
 
-from tests.harness import HANG, case, guarded, remoting, wait_for
-from tests.harness.guarded import ACCOUNTS, ADMIN, APP, OTHER, done, refusal, refused
+from tests.harness import HANG, case, done, guarded, remoting, wait_for
+from tests.harness.guarded import ACCOUNTS, ADMIN, APP, OTHER, refusal, refused
 
 HEAD = "accounts:\n- accessKey: admin-key\n  secretKey: admin-secret\n  admin: true\n- accessKey: app-key\n"
 

@@ -3,8 +3,8 @@
 import json
 from pathlib import Path
 
-from tests.harness import case, cluster, guarded, remoting, wait_for
-from tests.harness.guarded import ACCOUNTS, ADMIN, add_user, batch, done, entry, position, refusal, refused
+from tests.harness import case, cluster, done, guarded, remoting, wait_for
+from tests.harness.guarded import ACCOUNTS, ADMIN, add_user, batch, entry, position, refusal, refused
 from tests.harness.remoting import EXPLAIN_ACCESS, QUERY, RELOAD, SEND_BACK, SEND_BATCH, VIEW
 
 LIGHT = {"storage": {"options": {"multi_dispatch": True}}}

@@ -5,8 +5,8 @@ import json
 import struct
 import time
 
-from tests.harness import case, guarded, remoting, wait_for
-from tests.harness.guarded import ADMIN, APP, OTHER, WIDE, batch, done, heartbeat, position, refused
+from tests.harness import case, done, guarded, remoting, wait_for
+from tests.harness.guarded import ADMIN, APP, OTHER, WIDE, batch, heartbeat, position, refused
 
 HALF = {"TRAN_MSG": "true", "PGROUP": "shop", "UNIQ_KEY": "T1"}
 

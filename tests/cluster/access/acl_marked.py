@@ -5,9 +5,9 @@ import sys
 
 from tests import harness
 from tests.cluster.access.acl_callers import Served, start_raft
-from tests.harness import case, merged, remoting, topic_fields, wait_for, web
+from tests.harness import case, done, merged, remoting, topic_fields, wait_for, web
 from tests.harness import grpc_wire as wire
-from tests.harness.guarded import ADMIN, add_user, batch, done, entry, heartbeat, position, refused
+from tests.harness.guarded import ADMIN, add_user, batch, entry, heartbeat, position, refused
 from tests.harness.pop_client import LONG, Consumer
 
 MARK = "m4rk"

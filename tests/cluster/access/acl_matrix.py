@@ -19,8 +19,8 @@ from tests.cluster.access.acl_callers import (
     start_pair,
     start_raft,
 )
-from tests.harness import case, cluster, guarded, mirrored, remoting, wait_for
-from tests.harness.guarded import ADMIN, APP, OTHER, Caller, done, heartbeat, position, refusal, refused
+from tests.harness import case, cluster, done, guarded, mirrored, remoting, wait_for
+from tests.harness.guarded import ADMIN, APP, OTHER, Caller, heartbeat, position, refusal, refused
 from tests.harness.pair import SLAVE_NOT_AVAILABLE
 
 NOT_SUPPORTED = 3

@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, guarded, wait_for
+from tests.harness import case, done, guarded, wait_for
 from tests.harness.guarded import (
     ACCOUNTS,
     ADMIN,
@@ -13,7 +13,6 @@ from tests.harness.guarded import (
     NO_PERMISSION,
     acl_request,
     add_user,
-    done,
     entry,
     refusal,
     refused,

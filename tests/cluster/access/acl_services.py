@@ -19,9 +19,9 @@ from tests.cluster.access.acl_callers import (
     start_pair,
     start_raft,
 )
-from tests.harness import case, cluster, guarded, remoting, topic_fields, wait_for, web
+from tests.harness import case, cluster, done, guarded, remoting, topic_fields, wait_for, web
 from tests.harness import grpc_wire as wire
-from tests.harness.guarded import ADMIN, APP, done
+from tests.harness.guarded import ADMIN, APP
 
 SERVICES = Path(cluster.ROOT, "plugins", "service")
 LOOKERS, SUPER = RIGHT | {"reader"}, {"administrator"}

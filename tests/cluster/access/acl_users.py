@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 from tests import harness
-from tests.harness import HANG, case, cluster, guarded, remoting, topic_fields, wait_for
+from tests.harness import HANG, case, cluster, done, guarded, remoting, topic_fields, wait_for
 from tests.harness.conf_files import FileBroker, converted, hang_up, run, write
 from tests.harness.conf_files import refused as start_refused
 from tests.harness.guarded import (
@@ -17,7 +17,6 @@ from tests.harness.guarded import (
     OTHER,
     WIDE,
     acl_request,
-    done,
     entry,
     refusal,
     refused,

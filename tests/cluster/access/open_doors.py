@@ -5,10 +5,10 @@ import re
 import sys
 
 from tests import harness
-from tests.harness import case, guarded, merged, remoting, topic_fields, wait_for
+from tests.harness import case, done, guarded, merged, remoting, topic_fields, wait_for
 from tests.harness.certificates import authority, issue
 from tests.harness.findings import findings, wait_ended, wait_found
-from tests.harness.guarded import ADMIN, APP, OTHER, done, refusal
+from tests.harness.guarded import ADMIN, APP, OTHER, refusal
 from tests.harness.pair import PATIENT, TOPIC, FakeSlave, naive, problem, succeeds, wait_tables
 from tests.harness.raft_group import Group, Node, details
 from tests.harness.web import Web

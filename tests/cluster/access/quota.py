@@ -5,8 +5,8 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import Broker, case, grpc_site, guarded, remoting, wait_for
-from tests.harness.guarded import ADMIN, APP, OTHER, done
+from tests.harness import Broker, case, done, grpc_site, guarded, remoting, wait_for
+from tests.harness.guarded import ADMIN, APP, OTHER
 from tests.harness.pair import TOPIC, fails, succeeds
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.remoting import SEND, SEND_BATCH, SEND_V1

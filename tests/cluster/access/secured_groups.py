@@ -9,11 +9,11 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import GONE, HANG, case, cluster, guarded, merged, remoting, wait_for
+from tests.harness import GONE, HANG, case, cluster, done, guarded, merged, remoting, wait_for
 from tests.harness.audit import assert_same_logs, log_bytes
 from tests.harness.certificates import authority, issue
 from tests.harness.findings import wait_ended, wait_found
-from tests.harness.guarded import done, refusal, refused
+from tests.harness.guarded import refusal, refused
 from tests.harness.pair import (
     PATIENT,
     TOPIC,

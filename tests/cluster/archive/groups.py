@@ -10,7 +10,7 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import Broker, case, disk_image, remoting, sized, wait_for
+from tests.harness import Broker, case, disk_image, done, remoting, sized, wait_for
 from tests.harness.archive_mixed import SCENARIOS, leave_archive_out
 from tests.harness.archive_site import (
     COMPACT,
@@ -29,7 +29,6 @@ from tests.harness.audit import Ledger, Producer, audit
 from tests.harness.pair import TOPIC, Pair, commit, committed, create_group, fails, inject_faults, log_min, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.setups import Alone, RaftGroup, SyncPair, seeds
-from tests.harness.web import done
 from tests.harness.workload import eventually, expect
 
 PRICES = "Prices"

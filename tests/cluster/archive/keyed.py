@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests import harness
 from tests.compat.releases import built_bin
-from tests.harness import Broker, NameServer, case, cluster, merged, remoting, tool, wait_for
+from tests.harness import Broker, NameServer, case, cluster, done, merged, remoting, tool, wait_for
 from tests.harness.archive_site import COMPACT, Bucket, expire, fails_with, lone, read, set_topic
 from tests.harness.grpc_site import KEYS, connect, with_grpc
 from tests.harness.grpc_wire import expect, message
@@ -17,7 +17,6 @@ from tests.harness.pair import SEGMENT, TOPIC, Pair, succeeds
 from tests.harness.pop_client import send
 from tests.harness.servers import topic_fields
 from tests.harness.setups import Alone, RaftGroup, SyncPair
-from tests.harness.web import done
 
 DEDUP = {"feature": [{"plugin": "tenon.feature.dedup", "options": {"window": "1h"}}]}
 PRODUCERS_CHOOSE = "producers choose the queue"

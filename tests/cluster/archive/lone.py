@@ -11,7 +11,7 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, packed, remoting, wait_for
+from tests.harness import Broker, NameServer, case, done, packed, remoting, wait_for
 from tests.harness.archive_site import (
     COMPACT,
     FILLER,
@@ -46,7 +46,7 @@ from tests.harness.pair import (
 )
 from tests.harness.pop_client import Consumer, put_group, send
 from tests.harness.remoting import DELETE_EXPIRED, DELETE_TOPIC, EARLIEST_TIME, MAX_OFFSET, SEARCH_OFFSET, VIEW
-from tests.harness.web import Web, done, give_up
+from tests.harness.web import Web, give_up
 
 
 def filled(broker, count=200, queues=4):

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, merged, remoting, tool, wait_for
+from tests.harness import Broker, NameServer, case, done, merged, remoting, tool, wait_for
 from tests.harness.archive_site import (
     COMPACT,
     LONG,
@@ -26,7 +26,7 @@ from tests.harness.grpc_wire import expect
 from tests.harness.keyed_site import by_hash, places
 from tests.harness.pair import TOPIC, believe_clock, inject_faults, succeeds
 from tests.harness.pop_client import Consumer, send, texts
-from tests.harness.web import Web, done
+from tests.harness.web import Web
 
 OFFSET_MOVED, NO_OFFSET = 21, 22
 BY_PRODUCER = COMPACT + ",+queue.choice=PRODUCER"

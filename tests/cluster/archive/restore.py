@@ -14,7 +14,7 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor, wait
 
 from tests import harness
-from tests.harness import Broker, case, merged, remoting, wait_for
+from tests.harness import Broker, case, done, merged, remoting, wait_for
 from tests.harness.archive_site import FILLER, HASTY, LONG, Bucket, expire, lone, read, report, restart, roll, set_topic
 from tests.harness.audit import segment_path
 from tests.harness.findings import ever_found, wait_ended, wait_found
@@ -22,7 +22,6 @@ from tests.harness.pair import TOPIC, Pair, fails, kill_in_doubt, log_min, succe
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.remoting import DELETE_EXPIRED, DELETE_TOPIC, UPDATE_OFFSET
 from tests.harness.slow_bucket import SlowBucket
-from tests.harness.web import done
 
 NOT_FOUND, OFFSET_MOVED = 19, 21
 UNAVAILABLE, REJECTS = 14, "archive_rejects_sends"

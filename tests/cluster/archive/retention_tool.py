@@ -6,13 +6,13 @@ import subprocess
 import sys
 
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, case, cluster, guarded, remoting, tool, wait_for
+from tests.harness import HANG, Broker, NameServer, case, cluster, done, guarded, remoting, tool, wait_for
 from tests.harness.archive_site import Bucket, expire, min_offset, read
 from tests.harness.attribute_site import MESSAGE_ILLEGAL, in_force, inherit, keyless
 from tests.harness.browser import Browser
 from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import TOPIC, succeeds
-from tests.harness.web import done, serve
+from tests.harness.web import serve
 
 
 def started(namesrv, broker):

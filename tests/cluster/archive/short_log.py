@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, guarded, remoting, tool, wait_for
+from tests.harness import Broker, NameServer, case, done, guarded, remoting, tool, wait_for
 from tests.harness.archive_mixed import give_archive, leave_archive_out
 from tests.harness.archive_site import (
     LONG,
@@ -27,7 +27,7 @@ from tests.harness.archive_site import (
 from tests.harness.attribute_site import change_group, in_force
 from tests.harness.conf_files import hang_up
 from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, Pair, believe_clock, fails, inject_faults, log_min, succeeds
-from tests.harness.pop_client import Consumer, ok, put_group, send, texts
+from tests.harness.pop_client import Consumer, put_group, send, texts
 from tests.harness.servers import merged, verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
@@ -41,7 +41,7 @@ SHORT_LOG = merged(EXPIRING, {"send": {"message_delay_level": "1s 30m", "flush_d
 def sent(broker, body, props=None, topic=TOPIC, **header):
     """Returns the position in the log and the queue offset."""
     with broker.client() as c:
-        answer = ok(c.send(topic, body.encode(), 0, props, **header))
+        answer = done(c.send(topic, body.encode(), 0, props, **header))
     return int(answer.ext["msgId"][16:], 16), answer.ext["queueOffset"]
 
 
@@ -49,7 +49,7 @@ def send_back(broker, level, body="failed"):
     """Level -1 makes a dead letter. Returns the copy once it is in its topic."""
     phys, _ = sent(broker, body)
     broker.wait_dispatched()
-    ok(broker.call(remoting.SEND_BACK, {"offset": phys, "group": GROUP, "delayLevel": level}))
+    done(broker.call(remoting.SEND_BACK, {"offset": phys, "group": GROUP, "delayLevel": level}))
     return wait_for(body, lambda: found(broker, body, LETTERS if level < 0 else RETRIES))
 
 
@@ -74,7 +74,7 @@ def clean_up_to(phys, master, *replicas):
 
 def commit_half(broker, phys, offset):
     fields = {"producerGroup": "raw-producer", "commitOrRollback": 8, "msgId": "H1"}
-    ok(broker.call(remoting.END_TRANSACTION, fields | {"tranStateTableOffset": offset, "commitLogOffset": phys}))
+    done(broker.call(remoting.END_TRANSACTION, fields | {"tranStateTableOffset": offset, "commitLogOffset": phys}))
     wait_for("the commit", lambda: found(broker, "half"))
 
 
@@ -95,7 +95,7 @@ def retry(setup):
     yield send_back(setup.master(), 1).physical
     assert texts(read(setup.master(), RETRIES)) == ["failed"]
     fields = {"consumerGroup": GROUP, "topic": RETRIES, "queueId": 0, "commitOffset": 1}
-    ok(verdict(setup.master(), remoting.UPDATE_OFFSET, fields))
+    done(verdict(setup.master(), remoting.UPDATE_OFFSET, fields))
 
 
 def invisible(setup):
@@ -173,7 +173,9 @@ def with_unread_retry(ctx, **retention):
 def never_returns(ctx):
     """Its retries hold the log for waiting_reserved_hours."""
     broker, switch = with_unread_retry(ctx)
-    ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": GROUP, "topic": RETRIES, "queueId": 0, "commitOffset": 0}))
+    done(
+        broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": GROUP, "topic": RETRIES, "queueId": 0, "commitOffset": 0})
+    )
     switch("100-hours-ahead")
     believe_clock(broker)
     wait_for(
@@ -185,7 +187,7 @@ def never_returns(ctx):
 @case("group-deleted")
 def group_deleted(ctx):
     broker, _ = with_unread_retry(ctx)
-    ok(verdict(broker, remoting.DELETE_GROUP, {"groupName": GROUP}))
+    done(verdict(broker, remoting.DELETE_GROUP, {"groupName": GROUP}))
     expire(broker)
 
 
@@ -260,7 +262,7 @@ def size(ctx):
     bodies = [os.urandom(10_000) for _ in range(60)]
     with broker.client() as c:
         for body in bodies:
-            ok(c.send(TOPIC, body, 0))
+            done(c.send(TOPIC, body, 0))
     expire(broker)
     assert [r.body for r in read(broker)] == bodies
     assert "expire" not in site("topic", "create", TOPIC, "--retention-size", "10MiB", "--dry-run")
@@ -283,7 +285,7 @@ def size(ctx):
 def size_needs_an_archive(ctx):
     broker, _ = lone(ctx, "+reserve.time=30m", config={"retention": {"file_reserved_hours": 72}})
     fails_with(set_topic(broker, "+reserve.size=1GiB"), "would have none")
-    ok(set_topic(broker, "+reserve.size=1GiB,+reserve.time=-1"))
+    done(set_topic(broker, "+reserve.size=1GiB,+reserve.time=-1"))
     fails_with(set_topic(broker, "+reserve.time=1"), "would have none")
 
 
@@ -317,7 +319,7 @@ def following(ctx):
     wait_for("a retention of its own wins", lambda: min_offset(broker, RETRIES) == 1)
     site("archive", "flush")
     for code, fields in ((remoting.DELETE_TOPIC, {"topic": TOPIC}), (remoting.DELETE_GROUP, {"groupName": GROUP})):
-        ok(verdict(broker, code, fields))
+        done(verdict(broker, code, fields))
         site("archive", "flush")
         assert texts(read(broker, LETTERS)) == ["pending", "discarded"]
 
@@ -337,7 +339,7 @@ def stop_following(ctx):
     assert LETTERS in site("topic", "create", TOPIC, "--retention", "1s", "--dry-run")
     fails_with(change_group(site.broker, {"-reserve.topic": ""}), f"tenon topic create {LETTERS} --retention")
     site("topic", "create", LETTERS, "--retention", "400d")
-    ok(change_group(site.broker, {"-reserve.topic": ""}))
+    done(change_group(site.broker, {"-reserve.topic": ""}))
     site("archive", "flush")
     assert texts(read(site.broker, LETTERS)) == ["pending"]
 
@@ -372,7 +374,7 @@ def flush(ctx):
     assert (row["topics"], row["later_messages"], row["catalog"]) == (1, 0, site.bucket.check()["catalog"]), row
     put_group(broker, GROUP)
     queue = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0}
-    ok(broker.call(remoting.UPDATE_OFFSET, queue | {"commitOffset": 3}))
+    done(broker.call(remoting.UPDATE_OFFSET, queue | {"commitOffset": 3}))
     site("archive", "flush", "--broker", "broker-a")
     broker.kill()
     moved = Broker(ctx, None, config=site.bucket.config())
@@ -386,7 +388,7 @@ def flush(ctx):
 def flush_rights(ctx):
     broker = guarded.Broker(ctx).with_topics()
     guarded.refused(broker.ask(guarded.WIDE, remoting.GET_RETENTION, {"topic": "Other", "flush": 0}))
-    assert json.loads(ok(broker.ask(guarded.ADMIN, remoting.GET_RETENTION, {"flush": 0})).body)["done"]
+    assert json.loads(done(broker.ask(guarded.ADMIN, remoting.GET_RETENTION, {"flush": 0})).body)["done"]
 
 
 @case("empty-reserve-time")
@@ -403,9 +405,9 @@ def empty_reserve_time(ctx):
     path.unlink()
     path.write_text(text)
     broker.start().wait_logged("reserve.time is empty", TOPIC)
-    ok(set_topic(broker, "+message.type=FIFO"))
+    done(set_topic(broker, "+message.type=FIFO"))
     assert in_force(broker) == {"reserve.time": ""}
-    ok(set_topic(broker, LONG))
+    done(set_topic(broker, LONG))
 
 
 if __name__ == "__main__":

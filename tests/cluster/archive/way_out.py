@@ -8,7 +8,7 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import Broker, case, merged, remoting, wait_for
+from tests.harness import Broker, case, done, merged, remoting, wait_for
 from tests.harness.archive_site import (
     LONG,
     SEGMENT,
@@ -28,7 +28,7 @@ from tests.harness.disk_image import Disk
 from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import EXPIRING, TOPIC, Pair, inject_faults, log_min
 from tests.harness.raft_group import STEADY, Group, raft
-from tests.harness.web import Web, done
+from tests.harness.web import Web
 
 LIMITS = {"retention": {"disk_clean_pct": 75, "disk_force_pct": 85, "disk_full_pct": 90}}
 WAY_OUT = "shorten the retention of archived topics"

@@ -9,7 +9,7 @@ import time
 
 from tests import harness
 from tests.compat.releases import built_bin
-from tests.harness import Broker, NameServer, case, remoting, sanitizers, wait_for
+from tests.harness import Broker, NameServer, case, done, remoting, sanitizers, wait_for
 from tests.harness.archive_site import (
     COMPACT,
     FILLER,
@@ -27,7 +27,7 @@ from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import TOPIC, Pair, fails, succeeds
 from tests.harness.pop_client import Consumer, put_group, send
 from tests.harness.slow_bucket import SlowBucket, batch_of, replay_in_turns, send_batch
-from tests.harness.web import Web, done, give_up
+from tests.harness.web import Web, give_up
 
 
 def objects_of(broker, topic=TOPIC):

@@ -3,9 +3,8 @@
 import sys
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, wait_for
+from tests.harness import Broker, NameServer, case, done, wait_for
 from tests.harness.pair import TOPIC, Pair, route_of, succeeds
-from tests.harness.pop_client import ok
 from tests.harness.proxy import Proxy
 from tests.harness.remoting import GET_CONFIG, UPDATE_CONFIG
 
@@ -22,10 +21,10 @@ def mapped_port(ctx):
     broker.create_topic(TOPIC)
     mapping = Proxy(ctx, broker.address)
     mapped = {0: f"localhost:{mapping.port}"}
-    ok(update(broker, "brokerIP1=localhost"))
-    ok(update(broker, f"listenPort={mapping.port}"))
+    done(update(broker, "brokerIP1=localhost"))
+    done(update(broker, f"listenPort={mapping.port}"))
     assert route_of(namesrv) == mapped
-    ok(update(broker, "brokerPermission=6"))
+    done(update(broker, "brokerPermission=6"))
     succeeds(harness.tool("--namesrv", namesrv.address, "send", "--topic", TOPIC, "--body", "x" * 3000))
     assert mapping.carried["to"] > 3000
     for wrong in ("listenPort=0", "listenPort=65536", "brokerIP1=0.0.0.0", "brokerIP1=a b", "brokerIP1=", "traceOn=2"):

@@ -6,7 +6,7 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import HANG, Broker, case, merged, remoting, wait_for
+from tests.harness import HANG, Broker, case, done, merged, remoting, wait_for
 from tests.harness.attribute_site import (
     MESSAGE_ILLEGAL,
     REQUIRED,
@@ -22,7 +22,6 @@ from tests.harness.attribute_site import (
 )
 from tests.harness.audit import Ledger
 from tests.harness.findings import findings, wait_ended, wait_found
-from tests.harness.guarded import done
 from tests.harness.pair import (
     EXPIRING,
     TOPIC,

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, cluster, pop_client, remoting
+from tests.harness import case, cluster, done, pop_client, remoting
 from tests.harness.conf_files import FileBroker, run
 
 RECORDED = {
@@ -125,9 +125,7 @@ def afterwards(ctx):
     pop_client.send(broker, ["x"], "Audit")
     with broker.client() as c:
         assert c.pull("Audit", 0, 0, group="Billing").code == 0, "forbiddenTable has an effect after all"
-        pop_client.ok(
-            c.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields("Audit", 1), attributes="+reserve.time=720"))
-        )
+        done(c.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields("Audit", 1), attributes="+reserve.time=720")))
     broker.stop()
     assert set(broker.ignored()) == set(RECORDED) - {"reserve.time", "subscriptionDataSet"}, broker.ignored()
 

@@ -7,7 +7,7 @@ import struct
 import sys
 
 from tests import harness
-from tests.harness import case, remoting, sanitizers, topic_fields, wait_for
+from tests.harness import case, done, remoting, sanitizers, topic_fields, wait_for
 
 MIB = 1 << 20
 
@@ -15,11 +15,6 @@ MIB = 1 << 20
 class LimitedBroker(harness.Broker):
     def argv(self):
         return ([] if sanitizers.runtime() else ["prlimit", f"--data={512 * MIB}", "--"]) + super().argv()
-
-
-def done(answer):
-    assert answer.code == 0, (answer.code, answer.remark)
-    return answer
 
 
 def rejected(answer, *words):

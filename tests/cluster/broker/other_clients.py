@@ -4,8 +4,8 @@ import json
 import sys
 
 from tests import harness
-from tests.harness import Broker, case, guarded, packed, pop_client, remoting, servers, wait_for
-from tests.harness.guarded import ADMIN, APP, WIDE, done, position, refused
+from tests.harness import Broker, case, done, guarded, packed, pop_client, remoting, servers, wait_for
+from tests.harness.guarded import ADMIN, APP, WIDE, position, refused
 from tests.integration.wire.variations import SPELLINGS, Batch, Request, capital, rewritten
 
 COMMIT, BUSY = 8, 2

@@ -9,11 +9,11 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, free_port, remoting, topic_fields, wait_for
+from tests.harness import case, done, free_port, remoting, topic_fields, wait_for
 from tests.harness.pair import Pair, succeeds
 from tests.harness.pop_client import Consumer, put_group
 from tests.harness.remoting import HEARTBEAT, QUERY, QUERY_OFFSET, SEND_BATCH, UNREGISTER, UPDATE_GROUP, UPDATE_TOPIC
-from tests.harness.web import Web, commit, done, fail, give_up, join
+from tests.harness.web import Web, commit, fail, give_up, join
 
 RECORD = Path(__file__).resolve().parents[2] / "data" / "reports.txt"  # RECORD_REPORTS=1 writes it
 FEATURE = "tenon.feature.reports"

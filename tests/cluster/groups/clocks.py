@@ -7,7 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.harness import Broker, NameServer, case, cluster, main, merged, wait_for
+from tests.harness import Broker, NameServer, case, cluster, done, main, merged, wait_for
 from tests.harness import lite_client as lite
 from tests.harness.archive_site import Bucket, min_offset, restart, set_topic
 from tests.harness.audit import Ledger, audit, segment_path, segments
@@ -21,7 +21,7 @@ from tests.harness.pair import (
     log_min,
     succeeds,
 )
-from tests.harness.pop_client import Consumer, numbers, ok, put_group, send
+from tests.harness.pop_client import Consumer, numbers, put_group, send
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.remoting import CHECK_BACK, DELETE_EXPIRED, HEARTBEAT, LOCK, MEMBERS, UPDATE_OFFSET
 
@@ -39,7 +39,7 @@ def ask_lock(broker, client):
 
 
 def locks(broker, client):
-    return bool(json.loads(ok(ask_lock(broker, client)).body)["lockOKMQSet"])
+    return bool(json.loads(done(ask_lock(broker, client)).body)["lockOKMQSet"])
 
 
 def stepping(ctx, config=None):
@@ -71,7 +71,7 @@ def lone_jump(ctx):
     (ledger := Ledger(TOPIC)).fill(broker, 40, 20000)
     switch("100-hours-ahead")
     for end in (broker.stop, broker.kill, None):
-        ok(broker.call(DELETE_EXPIRED))
+        done(broker.call(DELETE_EXPIRED))
         let_rounds_pass()
         assert log_min(broker) == 0, "fresh messages are deleted"
         if end:
@@ -122,7 +122,7 @@ def by_degrees(ctx):
     put_group(lite.put_parent(broker, 1))
     retentions = {"Short": 3, "Minute": 60, "Long": 3540}
     for topic, seconds in retentions.items():
-        ok(set_topic(broker, f"+reserve.time={seconds}s", topic, 1))
+        done(set_topic(broker, f"+reserve.time={seconds}s", topic, 1))
     sent = time.monotonic()
     lite.put(broker, "a", 1)
     for topic in retentions:
@@ -147,7 +147,7 @@ def by_degrees(ctx):
 def master_behind(ctx):
     """Messages that a clock which is behind has stored get their retention, also over a restart."""
     broker, switch = stepping(ctx, merged(Bucket(ctx).config(), lite.with_lite()))
-    ok(set_topic(broker, "+reserve.time=30m", "T", 1))
+    done(set_topic(broker, "+reserve.time=30m", "T", 1))
     put_group(lite.put_parent(broker, 30))
     for number, behind in enumerate((True, False)):
         switch("hour-behind", behind)
@@ -201,7 +201,7 @@ def half_message(ctx):
     broker, switch = stepping(ctx, {"txn_check": {"plugin": "tenon.txn.default", "options": options}})
     broker.create_topic(TOPIC, 1)
     with broker.client() as c:
-        ok(c.send(TOPIC, b"half", 0, {"TRAN_MSG": "true", "PGROUP": "Sellers", "UNIQ_KEY": "0" * 32}, sys_flag=4))
+        done(c.send(TOPIC, b"half", 0, {"TRAN_MSG": "true", "PGROUP": "Sellers", "UNIQ_KEY": "0" * 32}, sys_flag=4))
     switch("100-hours-ahead")
     let_rounds_pass()
     switch("100-hours-ahead", False)
@@ -237,11 +237,11 @@ def members_and_routes(ctx):
     wait_for("the route", namesrv.brokers)
     with broker.client() as c:
         consumer = {"groupName": GROUP, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING"}
-        ok(c.call(HEARTBEAT, body=json.dumps({"clientID": "reader", "consumerDataSet": [consumer]}).encode()))
+        done(c.call(HEARTBEAT, body=json.dumps({"clientID": "reader", "consumerDataSet": [consumer]}).encode()))
         at_namesrv("hour-ahead")
         at_broker("hour-ahead")
         time.sleep(5.5)  # both look for silent peers within 5 s
-        assert json.loads(ok(c.call(MEMBERS, {"consumerGroup": GROUP})).body)["consumerIdList"] == ["reader"]
+        assert json.loads(done(c.call(MEMBERS, {"consumerGroup": GROUP})).body)["consumerIdList"] == ["reader"]
     assert "removed from the routes" not in namesrv.output()
 
 

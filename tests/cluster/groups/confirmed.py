@@ -8,18 +8,13 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, remoting, sanitizers, wait_for
+from tests.harness import Broker, case, done, remoting, sanitizers, wait_for
 from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 
 OFFSET_MOVED = 21
 QUEUE = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0}
 NO_FLUSH = {"query": {"flush_consumer_offset_ms": 600000}}
-
-
-def done(response):
-    assert response.code == 0, (response.code, response.remark)
-    return response
 
 
 def lone(ctx, config=None):

@@ -7,8 +7,8 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, remoting, wait_for
-from tests.harness.one_queue import OFFSET_MOVED, QUEUE, Consumer, done, fill, for_each, power_cut
+from tests.harness import Broker, case, done, remoting, wait_for
+from tests.harness.one_queue import OFFSET_MOVED, QUEUE, Consumer, fill, for_each, power_cut
 from tests.harness.pair import GROUP, TOPIC, Pair, forget_strategy, kill_in_doubt, lose_tail, succeeds
 from tests.harness.raft_group import Group, raft
 from tests.harness.servers import tool

@@ -5,7 +5,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.harness import Broker, case, main, merged, remoting, wait_for
+from tests.harness import Broker, case, done, main, merged, remoting, wait_for
 from tests.harness import lite_client as lite
 from tests.harness.archive_site import LONG, Bucket, min_offset, read, roll, set_topic
 from tests.harness.audit import segment_path
@@ -21,7 +21,7 @@ from tests.harness.pair import (
     log_min,
     succeeds,
 )
-from tests.harness.pop_client import Consumer, numbers, ok, put_group, send, texts
+from tests.harness.pop_client import Consumer, numbers, put_group, send, texts
 from tests.harness.raft_group import STEADY, Group, raft
 
 CONFIG = lite.with_lite(
@@ -75,7 +75,7 @@ def lose_head(group):
 
 def put(broker, text, **properties):
     with broker.client() as c:
-        ok(c.send("T", text.encode(), 0, {"UNIQ_KEY": text, **properties}, sys_flag=4 * ("TRAN_MSG" in properties)))
+        done(c.send("T", text.encode(), 0, {"UNIQ_KEY": text, **properties}, sys_flag=4 * ("TRAN_MSG" in properties)))
 
 
 def put_half(broker, text):
@@ -126,7 +126,7 @@ def head_pull(ctx):
     promote_in_doubt(pair)
     send(short, [10])
     roll(short)
-    ok(short.call(remoting.DELETE_EXPIRED))
+    done(short.call(remoting.DELETE_EXPIRED))
     let_rounds_pass()
     queue = {"topic": "T", "queueId": 0}
     seen = {
@@ -162,7 +162,7 @@ def head_while_leading(ctx, replica_runs):
         pair.slave.stop()
         wait_for("the master misses it", lambda: not pair.master.status()["fitness"]["members_heard"])
     let_rounds_pass()
-    ok(pair.master.call(remoting.DELETE_EXPIRED))
+    done(pair.master.call(remoting.DELETE_EXPIRED))
     with pair.master.client() as c:
         assert wait_for("the segment goes", lambda: c.pull("T", 0, 3).code, every=0) == 1
 

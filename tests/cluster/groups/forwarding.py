@@ -6,9 +6,9 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import HANG, Broker, case, guarded, merged, remoting, wait_for
+from tests.harness import HANG, Broker, case, done, guarded, merged, remoting, wait_for
 from tests.harness.audit import Producer
-from tests.harness.guarded import ADMIN, APP, OTHER, batch, done, heartbeat, position, refused
+from tests.harness.guarded import ADMIN, APP, OTHER, batch, heartbeat, position, refused
 from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, TOPIC, Pair, committed, succeeds, wait_tables
 from tests.harness.raft_group import BRISK, STEADY, Group, Node
 from tests.harness.web import Web

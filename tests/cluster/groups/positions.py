@@ -5,8 +5,8 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, remoting, wait_for
-from tests.harness.one_queue import NOT_FOUND, OFFSET_MOVED, QUEUE, Consumer, done, fill, for_each, power_cut
+from tests.harness import Broker, case, done, remoting, wait_for
+from tests.harness.one_queue import NOT_FOUND, OFFSET_MOVED, QUEUE, Consumer, fill, for_each, power_cut
 from tests.harness.pair import (
     EXPIRING,
     GROUP,

@@ -8,10 +8,10 @@ import zlib
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, guarded, lite_client, packed, remoting, wait_for
+from tests.harness import Broker, case, done, guarded, lite_client, packed, remoting, wait_for
 from tests.harness.audit import log_bytes, segment_path
 from tests.harness.findings import findings, wait_found
-from tests.harness.one_queue import done, fill, for_each
+from tests.harness.one_queue import fill, for_each
 from tests.harness.pair import (
     EXPIRING,
     GROUP,

@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, remoting, wait_for
+from tests.harness import Broker, case, done, remoting, wait_for
 from tests.harness.archive_site import COMPACT, HASTY, LONG, expire, lone, read, roll, set_topic
 from tests.harness.audit import Ledger, audit, segment_path
 from tests.harness.findings import ever_found, findings, wait_ended, wait_found
@@ -31,7 +31,6 @@ from tests.harness.pair import (
 from tests.harness.pop_client import Consumer, put_group, send
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.servers import free_port
-from tests.harness.web import done
 
 DOUBTFUL = "table_doubtful"
 GROUPS, OFFSETS = "subscriptionGroup.json", "consumerOffset.json"

@@ -27,6 +27,7 @@ from tests.harness import (
     NameServer,
     case,
     cluster,
+    done,
     free_port,
     guarded,
     merged,
@@ -66,7 +67,7 @@ from tests.harness.grpc_site import (
     with_grpc,
 )
 from tests.harness.grpc_wire import NO_MESSAGE, OK, TOO_MANY_REQUESTS, UNAUTHORIZED, Client, duration, expect, message
-from tests.harness.guarded import ADMIN, APP, OTHER, done
+from tests.harness.guarded import ADMIN, APP, OTHER
 from tests.harness.raft_group import BRISK, Group
 
 PLUGIN_FILE = "tenon.service.grpc.tenon.so"

@@ -6,11 +6,11 @@ import struct
 import subprocess
 from pathlib import Path
 
-from tests.harness import HANG, Broker, case, merged, remoting, wait_for
+from tests.harness import HANG, Broker, case, done, merged, remoting, wait_for
 from tests.harness import grpc_wire as wire
 from tests.harness.grpc_site import ATTEMPT, CHECK, HALF, SETTINGS, connect, create, lone, turned_away, with_grpc
 from tests.harness.grpc_wire import UNAUTHORIZED, expect
-from tests.harness.guarded import ACCOUNTS, ADMIN, Caller, acl_request, done, entry, heartbeat, refused, user_request
+from tests.harness.guarded import ACCOUNTS, ADMIN, Caller, acl_request, entry, heartbeat, refused, user_request
 from tests.harness.pop_client import LONG, POLL
 from tests.harness.raft_group import BRISK
 

@@ -6,7 +6,7 @@ import os
 import time
 import zlib
 
-from tests.harness import HANG, Broker, NameServer, case, merged, remoting, wait_for
+from tests.harness import HANG, Broker, NameServer, case, done, merged, remoting, wait_for
 from tests.harness import grpc_wire as wire
 from tests.harness.grpc_site import (
     ATTEMPT,
@@ -25,7 +25,6 @@ from tests.harness.grpc_site import (
     with_grpc,
 )
 from tests.harness.grpc_wire import Client, expect, message
-from tests.harness.guarded import done
 from tests.harness.lite_client import PARENT, put, with_lite
 from tests.harness.pair import EXPIRING, expire_all_but_the_last_segment
 from tests.harness.pop_client import Consumer, put_group, send, with_options

@@ -5,11 +5,10 @@ import json
 import re
 import time
 
-from tests.harness import Broker, NameServer, case, remoting, sanitizers, wait_for
+from tests.harness import Broker, NameServer, case, done, remoting, sanitizers, wait_for
 from tests.harness import grpc_wire as wire
 from tests.harness.grpc_site import LARGE, MIB, closed_by_server, connect, create, lone, members, topic, with_grpc
 from tests.harness.grpc_wire import expect
-from tests.harness.guarded import done
 from tests.harness.pair import inject_faults
 from tests.harness.web import fetch
 

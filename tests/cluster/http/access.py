@@ -13,22 +13,9 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, case, merged, remoting, toml, wait_for
+from tests.harness import HANG, Broker, NameServer, case, done, merged, remoting, toml, wait_for
 from tests.harness.certificates import authority, issue
-from tests.harness.web import (
-    ACCOUNTS,
-    ADMIN,
-    PEER,
-    Web,
-    WebNameServer,
-    commit,
-    committed,
-    done,
-    fetch,
-    give_up,
-    join,
-    serve,
-)
+from tests.harness.web import ACCOUNTS, ADMIN, PEER, Web, WebNameServer, commit, committed, fetch, give_up, join, serve
 
 CLERK = ("the-clerk", "clerk-secret")
 

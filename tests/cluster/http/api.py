@@ -11,8 +11,8 @@ import zlib
 
 from tests import harness
 from tests.cluster.http.site import MIB, Site, all_pages, effects, stock
-from tests.harness import FULL, HANG, case, cluster, pop_client, remoting, wait_for
-from tests.harness.web import ADMIN, READER, commit, committed, consumed, done, fail, give_up, join, serve
+from tests.harness import FULL, HANG, case, cluster, done, pop_client, remoting, wait_for
+from tests.harness.web import ADMIN, READER, commit, committed, consumed, fail, give_up, join, serve
 
 COMMIT, ROLLBACK = 8, 12
 

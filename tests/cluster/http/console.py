@@ -5,14 +5,14 @@ import sys
 import zlib
 
 from tests import harness
-from tests.harness import FULL, Broker, NameServer, case, remoting, wait_for
+from tests.harness import FULL, Broker, NameServer, case, done, remoting, wait_for
 from tests.harness.browser import Browser
 from tests.harness.findings import watcher
 from tests.harness.pair import inject_faults, node, succeeds, wait_tables
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.raft_group import raft as raft_command
 from tests.harness.remoting import SEND, UPDATE_OFFSET, UPDATE_USER
-from tests.harness.web import ADMIN, PEER, READER, Web, commit, committed, consumed, done, fail, give_up, join, serve
+from tests.harness.web import ADMIN, PEER, READER, Web, commit, committed, consumed, fail, give_up, join, serve
 
 KEEPS_IDLE = {"clients": {"idle_connection_ms": 0}}  # a case's own connections are silent while the browser works
 MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script><b>bold</b>'

@@ -8,12 +8,12 @@ import zlib
 
 from tests import harness
 from tests.cluster.http.site import MIB, Site, all_pages, effects, stock
-from tests.harness import Broker, NameServer, case, pop_client, remoting, wait_for
+from tests.harness import Broker, NameServer, case, done, pop_client, remoting, wait_for
 from tests.harness.grpc_site import connect, with_grpc
 from tests.harness.grpc_wire import OK, expect
 from tests.harness.pair import TOPIC
 from tests.harness.raft_group import STEADY, Group, raft
-from tests.harness.web import ADMIN, PEER, READER, Web, commit, consumed, done, fail, join, serve
+from tests.harness.web import ADMIN, PEER, READER, Web, commit, consumed, fail, join, serve
 
 HOUR_MS = 3_600_000
 WAITS = {"timer": {"recall_message": True}, "send": {"message_delay_level": "1s 1h 3h"}}

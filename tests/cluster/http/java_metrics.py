@@ -6,7 +6,7 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import case, free_port, java_scrape, pop_client, wait_for, web
+from tests.harness import case, done, free_port, java_scrape, pop_client, wait_for, web
 from tests.harness.conf_files import FileBroker, converted, refused, run, write
 from tests.harness.remoting import RESET_OFFSET
 
@@ -121,15 +121,15 @@ def ready_and_in_flight(ctx):
         stored = [record.stored for record in c.read_queue("T", 0)]
         web.consumed(c, "G", "T", 0, 0)
         assert counts() == [9, 0, 9]
-        web.done(c.pull("T", 0, 0, 4, group="G"))
+        done(c.pull("T", 0, 0, 4, group="G"))
         assert counts() == [5, 4, 9]
         lag, queueing = ages()
         assert lag - queueing == stored[4] - stored[0] > 0
-        web.done(c.pull("T", 0, 4, group="G"))
-        web.done(c.pull("T", 1, 0, group="G"))
+        done(c.pull("T", 0, 4, group="G"))
+        done(c.pull("T", 1, 0, group="G"))
         web.commit(c, "G", "T", 0, 5)
         assert counts() == [0, 4, 4] and ages()[1] == 0
-        web.done(c.call(RESET_OFFSET, {"group": "G", "topic": "T", "timestamp": -1, "queueId": 0, "offset": 1}))
+        done(c.call(RESET_OFFSET, {"group": "G", "topic": "T", "timestamp": -1, "queueId": 0, "offset": 1}))
         assert counts() == [5, 3, 8], counts()
     site.broker.stop()
     site.broker.start()

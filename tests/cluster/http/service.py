@@ -10,7 +10,7 @@ import time
 import zlib
 
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, case, cluster, remoting, wait_for
+from tests.harness import HANG, Broker, NameServer, case, cluster, done, remoting, wait_for
 from tests.harness.pair import node
 from tests.harness.raft_group import Group
 from tests.harness.web import (
@@ -22,7 +22,6 @@ from tests.harness.web import (
     commit,
     committed,
     consumed,
-    done,
     fetch,
     give_up,
     join,

@@ -5,10 +5,10 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, cluster
+from tests.harness import Broker, NameServer, case, cluster, done
 from tests.harness.pair import node
 from tests.harness.remoting import PLUGIN_STATUS, UPDATE_CONFIG
-from tests.harness.web import ADMIN, PEER, READER, Web, done, serve
+from tests.harness.web import ADMIN, PEER, READER, Web, serve
 
 # As configured, and as shown.
 TEXTS = {

@@ -3,8 +3,8 @@
 import json
 
 from tests import harness
-from tests.harness import Broker, NameServer, merged, wait_for
-from tests.harness.web import ADMIN, PEER, Web, done
+from tests.harness import Broker, NameServer, done, merged, wait_for
+from tests.harness.web import ADMIN, PEER, Web
 
 MIB = 1 << 20
 

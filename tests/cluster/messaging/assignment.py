@@ -10,7 +10,7 @@ import sys
 import uuid
 
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, allocators, case, cluster, guarded, popping, tool, wait_for
+from tests.harness import HANG, Broker, NameServer, allocators, case, cluster, done, guarded, popping, tool, wait_for
 from tests.harness.findings import ever_found, wait_ended, wait_found
 from tests.harness.pair import TOPIC, Pair, fails, in_both_modes, succeeds
 from tests.harness.raft_group import CALM, Group
@@ -40,7 +40,7 @@ def two_groups(ctx, config=None):
 
 def set_mode(broker, *mode):
     with broker.client() as c:
-        guarded.done(popping.set_mode(c, *mode))
+        done(popping.set_mode(c, *mode))
 
 
 def modes(broker):
@@ -238,10 +238,10 @@ def assigns_alone(ctx, namesrv, replica, others):
     """The master's members count while it runs. Afterwards a new member gets the replica's messages."""
     with others[0].client() as at_master, replica.client() as c:
         for queue in range(4):
-            guarded.done(at_master.send(TOPIC, f"kept-{queue}".encode(), queue))
+            done(at_master.send(TOPIC, f"kept-{queue}".encode(), queue))
             offset = {"consumerGroup": "g", "topic": TOPIC, "queueId": queue, "commitOffset": 0}
             popping.join(at_master, "g", "m")
-            guarded.done(at_master.call(UPDATE_OFFSET, offset))
+            done(at_master.call(UPDATE_OFFSET, offset))
         wait_for("the master's assignment", lambda: popping.assignment(c, "g", TOPIC, "m"))
         wait_for("the replica has the offsets", lambda: offset_count(replica) == 4)
         wait_for("the replica has the messages", lambda: c.offset(MAX_OFFSET, TOPIC, 3) == 1)
@@ -282,12 +282,12 @@ def stored_modes(ctx):
         broker.create_topic(topic, 1)
     set_mode(broker, "g", "T", "PULL")
     set_mode(broker, "h", "T", "POP", 3)
-    guarded.done(broker.call(UPDATE_GROUP, None, b'{"groupName":"h","retryMaxTimes":2}'))
+    done(broker.call(UPDATE_GROUP, None, b'{"groupName":"h","retryMaxTimes":2}'))
     copy = json.loads(broker.call(GET_GROUP, {"group": "h"}).body) | {"groupName": "copy"}
-    guarded.done(broker.call(UPDATE_GROUP, None, json.dumps(copy).encode()))
+    done(broker.call(UPDATE_GROUP, None, json.dumps(copy).encode()))
     broker.kill()
     assert modes(broker.start()) == {("g", "T"): ("PULL", -1), ("h", "T"): ("POP", 3), ("copy", "T"): ("POP", 3)}
-    guarded.done(broker.call(DELETE_GROUP, {"groupName": "h"}))
+    done(broker.call(DELETE_GROUP, {"groupName": "h"}))
     broker.stop()
     assert ("h", "T") not in modes(broker.start())
     with broker.client() as c:
@@ -312,7 +312,7 @@ def java_file(ctx):
     broker = Broker(ctx, None).start()
     broker.create_topic("T")
     set_mode(broker, "decided", "T", "PULL")
-    guarded.done(broker.call(GET_GROUP, {"group": "g"}))
+    done(broker.call(GET_GROUP, {"group": "g"}))
     path = os.path.join(broker.store, "config", "messageRequestMode.json")
 
     def restart_with(text):
@@ -402,13 +402,13 @@ def access(ctx):
         broker.caller(guarded.ADMIN) as admin,
     ):
         guarded.refused(popping.set_mode(app, "billing", "Orders"))
-        guarded.done(popping.set_mode(admin, "billing", "Orders"))
+        done(popping.set_mode(admin, "billing", "Orders"))
         guarded.refused(other.call(ASSIGNMENT, None, b'{"consumerGroup":"billing","topic":"Orders","clientId":"m"}'))
         popping.join(app, "billing", "m")
         assert wait_for("a route", lambda: popping.assignment(app, "billing", "Orders", "m")) == [
             ("broker-a", -1, "POP")
         ]
-        guarded.done(app.send("Orders", b"signed", 0))
+        done(app.send("Orders", b"signed", 0))
 
     def consume(account):
         return tool(
@@ -466,7 +466,7 @@ def consume_command(ctx):
         broker.create_topic("T", 1)
         with broker.client() as c:
             for n in range(3):
-                guarded.done(c.send("T", f"{broker.config['broker']['name'][-1]}{n}".encode(), 0))
+                done(c.send("T", f"{broker.config['broker']['name'][-1]}{n}".encode(), 0))
     with namesrv.client() as c:
         wait_for("the route of both", lambda: len((c.route("T") or {}).get("queueDatas", [])) == 2)
     argv = ["consume", "--namesrv", namesrv.address, "--pop", "-t", "T", "--json"]

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from tests import harness
 from tests.compat.releases import built_bin
-from tests.harness import Broker, NameServer, archive_site, case, cluster, guarded, packed, remoting, wait_for
+from tests.harness import Broker, NameServer, archive_site, case, cluster, done, guarded, packed, remoting, wait_for
 from tests.harness.archive_site import set_topic
-from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
+from tests.harness.guarded import ADMIN, APP, OTHER, refused
 from tests.harness.pair import SEGMENT, TOPIC, Pair, route_of, succeeds
 from tests.harness.pop_client import Consumer, put_group
 

@@ -14,10 +14,10 @@ from pathlib import Path
 
 from tests import harness
 from tests.compat.releases import built_bin
-from tests.harness import Broker, NameServer, case, cluster, guarded, packed, remoting, topic_fields, wait_for
+from tests.harness import Broker, NameServer, case, cluster, done, guarded, packed, remoting, topic_fields, wait_for
 from tests.harness.attribute_site import in_force
 from tests.harness.findings import wait_found
-from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
+from tests.harness.guarded import ADMIN, APP, OTHER, refused
 from tests.harness.pair import TOPIC, FakeMaster, FakeSlave, Pair, refuses_to_start, succeeds
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.remoting import DELETE_TOPIC, MAX_OFFSET, PULL, SEND_BATCH, UPDATE_TOPIC

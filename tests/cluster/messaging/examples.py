@@ -9,9 +9,21 @@ import subprocess
 import sys
 
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, case, cluster, guarded, merged, remoting, topic_fields, wait_for
+from tests.harness import (
+    HANG,
+    Broker,
+    NameServer,
+    case,
+    cluster,
+    done,
+    guarded,
+    merged,
+    remoting,
+    topic_fields,
+    wait_for,
+)
 from tests.harness.audit import read_all
-from tests.harness.pop_client import ok, send, texts
+from tests.harness.pop_client import send, texts
 from tests.harness.raft_group import CALM, Group
 
 SEND_BACK_AFTER = {"send": {"message_delay_level": "1s 2s 3s"}}
@@ -197,7 +209,7 @@ def delay(ctx):
     leader = leader_of_whole(group)
     Example(ctx, group.namesrv, "delay").wait_printed("the reminders are set").kill()
     wait_for("the reminders", lambda: sorted(texts(stored(leader, "Reminders"))) == ["soon", "soon", "then", "then"])
-    wait_for("none waits", lambda: not json.loads(ok(leader.call(remoting.LIST_DELAYED)).body)["entries"])
+    wait_for("none waits", lambda: not json.loads(done(leader.call(remoting.LIST_DELAYED)).body)["entries"])
 
 
 @case("request-without-a-reply", full=True)
@@ -277,7 +289,7 @@ def transact_restart(ctx):
     """Under access control, the next run settles the transaction in which the first was killed."""
     namesrv = NameServer(ctx).start()
     broker = guarded.Broker(ctx, config=merged(EARLY_CHECK_BACKS, {"broker": {"namesrv": [namesrv.address]}})).start()
-    guarded.done(broker.ask(guarded.ADMIN, remoting.UPDATE_TOPIC, topic_fields("Payments", 1)))
+    done(broker.ask(guarded.ADMIN, remoting.UPDATE_TOPIC, topic_fields("Payments", 1)))
     wait_route(namesrv, "Payments")
     Example(ctx, namesrv, "transact", account=guarded.WIDE).wait_printed("the database is slow").kill()
     with broker.caller(guarded.ADMIN) as c:
@@ -287,7 +299,7 @@ def transact_restart(ctx):
 
         def settled():
             Example(ctx, namesrv, "transact", account=guarded.WIDE).succeeds()
-            return ok(c.call(remoting.TRANSACTION_STATE, {"offset": open_half.physical})).ext["pending"] == "false"
+            return done(c.call(remoting.TRANSACTION_STATE, {"offset": open_half.physical})).ext["pending"] == "false"
 
         wait_for("a check-back settles it", settled)
         assert open_half.props["UNIQ_KEY"] not in {r.props["UNIQ_KEY"] for r in c.read_queue("Payments", 0)}
@@ -315,7 +327,7 @@ def late_commit(ctx):
     running.process.send_signal(signal.SIGSTOP)
     (half,) = (r for r in stored(leader, HALVES, 1) if r.body == b"paid late")
     end = {"producerGroup": "payments", "tranStateTableOffset": half.offset, "commitLogOffset": half.physical}
-    ok(leader.call(remoting.END_TRANSACTION, {**end, "commitOrRollback": ROLLBACK, "msgId": half.props["UNIQ_KEY"]}))
+    done(leader.call(remoting.END_TRANSACTION, {**end, "commitOrRollback": ROLLBACK, "msgId": half.props["UNIQ_KEY"]}))
     leader.kill()
     group.wait_routed()
     running.process.send_signal(signal.SIGCONT)

@@ -13,6 +13,7 @@ from tests.harness import (
     NameServer,
     case,
     cluster,
+    done,
     grpc_site,
     packed,
     popping,
@@ -34,7 +35,6 @@ from tests.harness.filtering import (
     set_type,
 )
 from tests.harness.findings import findings, wait_ended, wait_found
-from tests.harness.guarded import done
 from tests.harness.pair import TOPIC, Pair, fails, succeeds, wait_tables
 from tests.harness.raft_group import Group
 from tests.harness.remoting import ALL_GROUPS, CHECK_CLIENT, HEARTBEAT, PULL, UPDATE_OFFSET, UPDATE_TOPIC

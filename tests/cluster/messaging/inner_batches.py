@@ -10,9 +10,9 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, free_port, guarded, packed, remoting, topic_fields, wait_for
+from tests.harness import Broker, NameServer, case, done, free_port, guarded, packed, remoting, topic_fields, wait_for
 from tests.harness.grpc_wire import Client
-from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
+from tests.harness.guarded import ADMIN, APP, OTHER, refused
 from tests.harness.pair import TOPIC, Pair, lose_tail, succeeds
 from tests.harness.pop_client import Consumer, put_group
 from tests.harness.raft_group import Group

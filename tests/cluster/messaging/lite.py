@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, admin_tool, case, free_port, guarded, remoting, tool, wait_for
+from tests.harness import Broker, NameServer, admin_tool, case, done, free_port, guarded, remoting, tool, wait_for
 from tests.harness import grpc_wire as wire
 from tests.harness.browser import Browser
 from tests.harness.lite_client import (
@@ -39,7 +39,7 @@ from tests.harness.pair import (
     route_of,
     succeeds,
 )
-from tests.harness.pop_client import INVALID, POLL, STALE, Consumer, lone_broker, numbers, ok, send
+from tests.harness.pop_client import INVALID, POLL, STALE, Consumer, lone_broker, numbers, send
 from tests.harness.proxy import Proxy
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.web import Web, join
@@ -58,7 +58,7 @@ def wait_left(broker, *names):
 
 def lag(broker, group="G"):
     """As mqadmin consumerProgress adds it up."""
-    text = ok(broker.call(remoting.CONSUME_STATS, {"consumerGroup": group})).body.decode()
+    text = done(broker.call(remoting.CONSUME_STATS, {"consumerGroup": group})).body.decode()
     return sum(int(end) - int(at) for end, at in re.findall(r'"brokerOffset":(\d+),"consumerOffset":(\d+)', text))
 
 
@@ -121,14 +121,14 @@ def deletion(ctx):
         assert stored(broker, "a") == [5, 6, 7, 8] and Subscriber(broker).by_handle(remoting.ACK, held[0]).code == STALE
         for group in ("G", "Done"):
             Subscriber(broker, "a", group).gets(5, 6, 7, 8)
-        ok(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
+        done(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
         if kill:
             broker.kill()
             broker.start()
         put(put_parent(broker), "b", 9)
         Subscriber(broker, "ab", "New").gets(9)
         wait_left(broker, "b")
-        ok(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
+        done(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
         wait_left(broker)
         put_parent(broker)
     for fields in ({}, {"liteTopics": "a/b"}, {"liteTopics": "a", "topic": "T"}):
@@ -155,7 +155,7 @@ def send_while_freed(broker, count=300):
     names = [f"n{i:03}" for i in range(count)]
     with broker.client() as c:
         put_each(c, names)
-        ok(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
+        done(broker.call(remoting.DELETE_TOPIC, {"topic": PARENT}))
         put_parent(broker)
         wait_for("the first is freed", lambda: len(on_disk(broker)) < count, every=0)
         put_each(c, names[::-1], b"1")
@@ -278,7 +278,7 @@ def inside_a_batch(ctx):
     """It would be acknowledged, and reach only the parent."""
     with lite_broker(ctx).client() as c:
         header = c.send_header(PARENT, 0, batch=True)
-        ok(c.call(remoting.SEND_BATCH, header, guarded.batch({"a": "b"}, {"a": "b"})))
+        done(c.call(remoting.SEND_BATCH, header, guarded.batch({"a": "b"}, {"a": "b"})))
         rejection = c.call(remoting.SEND_BATCH, header, guarded.batch({"a": "b"}, {NAME: "a"}))
         assert rejection.code == 13 and "lite topic" in rejection.remark
 
@@ -351,15 +351,15 @@ def wildcard_and_exclusive(ctx):
         a.gets(1)
         with broker.client() as member:
             join(member, "a", group, PARENT)
-            ok(b.subscribe([group]))
+            done(b.subscribe([group]))
             told = next(frame for frame in iter(member.read, None) if frame.code == remoting.LITE_UNSUBSCRIBED)
             assert told.ext == {"clientId": "a", "consumerGroup": group, "liteTopic": group}
-        ok(a.subscribe([group], "COMPLETE_ADD"))
+        done(a.subscribe([group], "COMPLETE_ADD"))
         put(broker, group, 2)
         a.gets()
         b.gets(*([1, 2] if rewinds == "true" else [2]))
         assert b.subscribe("z").code == NO_QUOTA
-        ok(b.subscribe([group], "PARTIAL_REMOVE"))
+        done(b.subscribe([group], "PARTIAL_REMOVE"))
         assert lag(broker, group) == (2 if rewinds == "true" else 0)
 
 
@@ -395,15 +395,15 @@ def lag_and_reset(ctx):
             remoting.RESET_OFFSET, {"group": "G", "topic": topic, "timestamp": timestamp, "isForce": "true", **fields}
         )
 
-    ok(reset(-1, isForce="false"))
+    done(reset(-1, isForce="false"))
     assert lag(broker) == 5 and "name a lite topic" in reset(0, queueId=0, offset=1).remark
-    ok(reset(-1))
+    done(reset(-1))
     assert lag(broker) == 0
     waiting = c.start(poll=POLL)
     c.wait_parked(1)
-    ok(reset(since))
+    done(reset(since))
     assert sorted(numbers(c.finish(waiting))) == [4, 5, 6, 7, 8] and lag(broker) == 5
-    ok(reset(0, f"%LMQ%${PARENT}$a"))
+    done(reset(0, f"%LMQ%${PARENT}$a"))
     broker.kill()
     assert lag(broker.start()) == 8
     Subscriber(broker, "a").gets(0, 1, 2, 4, 5)
@@ -413,7 +413,7 @@ def lag_and_reset(ctx):
             remoting.RESET_LITE, {"topic": PARENT, "consumerGroup": "G", "liteTopic": "a", "offset": 6}
         ).remark
     )
-    assert ok(broker.call(remoting.LITE_DISPATCH, {"group": "G"})).body == b""
+    assert done(broker.call(remoting.LITE_DISPATCH, {"group": "G"})).body == b""
     assert ask(broker, remoting.LIST_LITE)["liteTopicCount"] == 3
 
 
@@ -526,7 +526,7 @@ def grpc_exclusive(ctx):
         a.receive_all(PARENT, "G", 1, lease=True)
         wait_for("it is a member", lambda: broker.call(remoting.CONSUMER_CONNECTIONS, {"consumerGroup": "G"}).code == 0)
         assert lag(broker) == 1
-        ok(Subscriber(broker).subscribe("x"))
+        done(Subscriber(broker).subscribe("x"))
         assert a.take(telemetry, 9)(1) == b"x"
 
 

@@ -5,10 +5,10 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, guarded, remoting, wait_for
+from tests.harness import case, done, guarded, remoting, wait_for
 from tests.harness.lite_client import with_lite
 from tests.harness.pair import TOPIC, Pair, inject_faults
-from tests.harness.pop_client import POLL, Consumer, lone_broker, ok, put_group, send, texts
+from tests.harness.pop_client import POLL, Consumer, lone_broker, put_group, send, texts
 from tests.harness.raft_group import Group
 from tests.harness.servers import verdict
 
@@ -39,7 +39,7 @@ def read(broker, lmq):
 def offset_keys(broker):
     return {
         key
-        for key in remoting.java_json(ok(broker.call(remoting.ALL_OFFSETS)).body.decode())["offsetTable"]
+        for key in remoting.java_json(done(broker.call(remoting.ALL_OFFSETS)).body.decode())["offsetTable"]
         if "%LMQ%" in key
     }
 
@@ -47,7 +47,7 @@ def offset_keys(broker):
 def commit_pairs(broker, topic="T"):
     put(broker, sorted({lmq for lmq, _ in PAIRS}), "12345", topic)
     for (lmq, group), offset in PAIRS.items():
-        ok(
+        done(
             verdict(
                 broker,
                 remoting.UPDATE_OFFSET,
@@ -79,7 +79,7 @@ def empty_reads(ctx):
             assert c.client.pull(lmq, 0, 0, group="G").code == NOT_FOUND
         assert c.pop(topic=lmq) == []
         assert c.ask(code=remoting.PEEK, topic=lmq).code == NOT_FOUND
-        assert ok(c.ask(code=remoting.NOTIFICATION, topic=lmq)).ext["hasMsg"] == "false"
+        assert done(c.ask(code=remoting.NOTIFICATION, topic=lmq)).ext["hasMsg"] == "false"
     assert offset_keys(broker) == set()
     fields = {"consumerGroup": "G", "topic": lmq, "queueId": 0, "queueOffset": 0, "maxMsgNums": 1, "sysFlag": 6}
     fields |= {"commitOffset": 0, "suspendTimeoutMillis": 3_600_000, "subscription": "*", "subVersion": 0}
@@ -108,7 +108,7 @@ def no_room(ctx):
             no_room_for_offsets = ",".join(["%LMQ%a"] * 4000)
             for kind in ({}, {"DELAY": 1}):
                 assert c.send("T", b"x", 0, {DISPATCH: no_room_for_offsets, **kind}).code == ILLEGAL
-        ok(broker.call(remoting.DELETE_TOPIC, {"topic": CLIENT}))
+        done(broker.call(remoting.DELETE_TOPIC, {"topic": CLIENT}))
         put(broker, ["%LMQ%a", "%LMQ%c"], "2")
         assert [read(broker, name) for name in ("T", "%LMQ%a", CLIENT)] == [["1", "2"], ["1", "2"], []]
 
@@ -122,7 +122,7 @@ def switched_off(ctx):
             refused = c.send("T", b"x", 0, wish | kind)
             assert refused.code == ILLEGAL and "multi_dispatch" in refused.remark, (kind, refused)
         assert c.send("T", guarded.batch({}, wish), 0, batch=True).code == ILLEGAL
-        assert ok(c.send("T", b"x", 0, wish | {"INNER_MULTI_QUEUE_OFFSET": 7})).ext["queueOffset"] == "0"
+        assert done(c.send("T", b"x", 0, wish | {"INNER_MULTI_QUEUE_OFFSET": 7})).ext["queueOffset"] == "0"
 
 
 @case("lost-place")
@@ -133,8 +133,8 @@ def lost_place(ctx):
     broker.start().create_topic("T", 1)
     with broker.client() as c:
         for n in range(3):
-            ok(c.send("T", b"%d" % n, 0, {DISPATCH: f"%LMQ%{n}", "TIMER_DELAY_SEC": 600 + 60 * n}))
-            ok(broker.call(remoting.DELETE_TOPIC, {"topic": f"%LMQ%{n}"}))
+            done(c.send("T", b"%d" % n, 0, {DISPATCH: f"%LMQ%{n}", "TIMER_DELAY_SEC": 600 + 60 * n}))
+            done(broker.call(remoting.DELETE_TOPIC, {"topic": f"%LMQ%{n}"}))
     clock("hour-ahead")
     assert wait_for("one is set aside", lambda: read(broker, "TENON_UNDELIVERABLE")) == ["2"]
     assert [read(broker, f"%LMQ%{n}") for n in range(3)] == [["0"], ["1"], []]
@@ -149,8 +149,8 @@ def offsets(ctx):
     for_java = remoting.java_json(Path(broker.store, "config/lmqConsumerOffset.json").read_text())
     assert committed_pairs(broker.start()) == PAIRS, committed_pairs(broker)
     assert for_java["lmqOffsetTable"] == {f"{CLIENT}@{CLIENT}": 1, f"%LMQ%GID_a@{CLIENT}": 3}
-    ok(broker.call(remoting.DELETE_TOPIC, {"topic": "%LMQ%GID_a"}))
-    ok(broker.call(remoting.DELETE_GROUP, {"groupName": "G", "cleanOffset": "true"}))
+    done(broker.call(remoting.DELETE_TOPIC, {"topic": "%LMQ%GID_a"}))
+    done(broker.call(remoting.DELETE_GROUP, {"groupName": "G", "cleanOffset": "true"}))
     broker.kill()
     assert committed_pairs(broker.start()) == without("%LMQ%GID_a", "G")
 
@@ -184,7 +184,7 @@ def pair(ctx):
     commit_pairs(two.master, TOPIC)
     wait_for("the replica has the offsets", lambda: len(offset_keys(two.slave)) == len(PAIRS))
     two.slave.stop()
-    ok(two.master.call(remoting.DELETE_TOPIC, {"topic": "%LMQ%GID_a"}))
+    done(two.master.call(remoting.DELETE_TOPIC, {"topic": "%LMQ%GID_a"}))
     two.join()
     wait_for("it has the deletion", lambda: len(offset_keys(two.slave)) == 4 and not read(two.slave, "%LMQ%GID_a"))
     assert committed_pairs(two.slave) == without("%LMQ%GID_a")
@@ -205,7 +205,7 @@ def long_names(ctx):
         c = Consumer(broker, topic=name)
         assert texts(got := c.take(3)) == read(broker, name) == list("123")
         c.ack(*got)
-    ok(broker.call(remoting.DELETE_TOPIC, {"topic": names[-1]}))
+    done(broker.call(remoting.DELETE_TOPIC, {"topic": names[-1]}))
     assert read(broker, names[-1]) == []
 
 
@@ -229,7 +229,7 @@ def pop(ctx):
     assert (again.body, again.reconsume, c.pop()) == (b"1", 1, [])
     c.ack(again)
     wait_for("the commit", lambda: c.committed() == 2)
-    ok(broker.call(remoting.DELETE_TOPIC, {"topic": CLIENT}))
+    done(broker.call(remoting.DELETE_TOPIC, {"topic": CLIENT}))
     put(broker, [CLIENT], "345")
     assert texts(c.take(3)) == list("345")
     assert c.ask(topic="%LMQ%$T$lite").code == c.ask(topic="%LMQ%x/y").code == NO_TOPIC
@@ -255,7 +255,7 @@ def denied_topic(ctx):
     with broker.caller(guarded.ADMIN) as admin, broker.caller(user) as c:
         put_group(admin, retryMaxTimes=0)
         for topic in ("Other", "Orders"):
-            ok(admin.send(topic, topic.encode(), 0, {DISPATCH: "%LMQ%a"}))
+            done(admin.send(topic, topic.encode(), 0, {DISPATCH: "%LMQ%a"}))
         seen = []
 
         def dead_after_a_pop(client):
@@ -266,7 +266,7 @@ def denied_topic(ctx):
         assert [dead_after_a_pop(c) for _ in range(3)] == [1] * 3 and seen == ["Other"]
         wait_for("an account that may read it uses up its attempt", lambda: dead_after_a_pop(admin) == 2)
         assert seen == ["Other", "Orders"]
-        ok(c.pull("%DLQ%G", 0, 0, 1, group="G"))
+        done(c.pull("%DLQ%G", 0, 0, 1, group="G"))
         guarded.refused(c.pull("%DLQ%G", 0, 1, group="G"), "Topic:Orders is denied")
 
 

@@ -7,7 +7,7 @@ import time
 
 from tests import harness
 from tests.cluster.messaging import pop_faults, pop_findings  # noqa: F401  (they register their cases)
-from tests.harness import case, remoting, sanitizers, topic_fields, wait_for
+from tests.harness import case, done, remoting, sanitizers, topic_fields, wait_for
 from tests.harness.pop_client import (
     FEATURE,
     FULL,
@@ -19,7 +19,6 @@ from tests.harness.pop_client import (
     Consumer,
     lone_broker,
     numbers,
-    ok,
     put_group,
     send,
     texts,
@@ -40,9 +39,9 @@ def acknowledge(ctx):
     broker = lone_broker(ctx)
     send(broker, range(10), KEYS="k", POP_CK="0 1 1 0 0 elsewhere 0 99")
     a, b = Consumer(broker), Consumer(broker)
-    peeked = ok(a.ask(3, code=remoting.PEEK))
+    peeked = done(a.ask(3, code=remoting.PEEK))
     assert numbers(remoting.records(peeked.body)) == [0, 1, 2] and peeked.ext["restNum"] == "7"
-    response = ok(a.ask(4))
+    response = done(a.ask(4))
     first, second = remoting.records(response.body), b.pop()
     assert (numbers(first), numbers(second)) == ([0, 1, 2, 3], [4, 5, 6, 7, 8, 9])
     assert (response.ext["startOffsetInfo"], response.ext["msgOffsetInfo"], response.ext["restNum"]) == (
@@ -59,10 +58,10 @@ def acknowledge(ctx):
     )
     assert a.pop() == [] and a.ask(code=remoting.PEEK).code == 19
     a.ack(first[0], first[2], first[2])
-    assert ok(b.batch_ack(second[::2])).ext["staleCount"] == "0"
+    assert done(b.batch_ack(second[::2])).ext["staleCount"] == "0"
     assert "".join(a.state(i)[0] for i in range(11)) == "SISISISISIN"
     wait_for("the commit", lambda: a.committed() == 1)
-    ok(a.batch_ack(first + second))
+    done(a.batch_ack(first + second))
     wait_for("the commit", lambda: a.committed() == 10)
     assert numbers(Consumer(broker, "Other").pop()) == list(range(10))
 
@@ -83,7 +82,7 @@ def invisible_time(ctx):
         == c.by_handle(remoting.CHANGE_INVISIBLE, first, invisibleTime=0).code
         == STALE
     )
-    assert ok(c.batch_ack([first])).ext["staleCount"] == "1"
+    assert done(c.batch_ack([first])).ext["staleCount"] == "1"
     handle = c.change(c.change(second, LONG), LONG)
     assert c.by_handle(remoting.ACK, second).code == STALE and c.pop() == []
     c.change(handle)
@@ -101,7 +100,7 @@ def long_polling(ctx):
     """An arrival and a change end the wait of one pop and of all notifications; a filtered message ends no pop."""
     broker = lone_broker(ctx, queues=4)
     c = Consumer(broker, exp="wanted")
-    assert c.pop(poll=200) == [] and ok(c.ask(poll=200, code=remoting.NOTIFICATION)).ext["hasMsg"] == "false"
+    assert c.pop(poll=200) == [] and done(c.ask(poll=200, code=remoting.NOTIFICATION)).ext["hasMsg"] == "false"
     polls = [c.start(poll=POLL) for _ in range(3)]
     c.wait_parked(3)
     send(broker, ["no"], queue=2, TAGS="other")
@@ -142,7 +141,7 @@ def filters(ctx):
             producer.start(remoting.SEND, producer.send_header("T", 0, {"TAGS": "x", "n": 2}), b"no")
             for _ in range(3000)
         ]:
-            ok(producer.wait(opaque))
+            done(producer.wait(opaque))
     send(broker, ["last"], TAGS="Aa", n=3)
     tags, sql = Consumer(broker, "Tags", exp="Aa || y"), Consumer(broker, "Sql", expType="SQL92", exp="n <> 2")
     got = tags.take(1)
@@ -169,7 +168,7 @@ def fifo(ctx):
     a.change(batch[2])
     assert b.pop() == []
     a.change(batch[1])
-    again = ok(b.ask(1))
+    again = done(b.ask(1))
     assert numbers(remoting.records(again.body)) == [1] and again.ext["orderCountInfo"] == "0 qo0%1 1"
     waiting = a.start(poll=POLL)
     b.wait_parked(1)
@@ -192,7 +191,7 @@ def fifo_goes_back(ctx):
     c.change(first[0])
     second = c.pop(4)
     assert [(r.offset, r.reconsume) for r in second] == [(0, 1), (1, 1), (2, 1), (3, 0)]
-    ok(c.batch_ack(second[1:3]))
+    done(c.batch_ack(second[1:3]))
     c.change(second[0])
     late = c.change(second[3])
     broker.kill()
@@ -220,8 +219,8 @@ def fifo_goes_back_over_settled(ctx):
         send(broker, [number], TAGS="other" if number == 3 else "wanted")
     c = Consumer(broker, exp="wanted")
     head, skipped, dead, good = c.pop(4)
-    ok(c.about(remoting.SKIP_MESSAGE, skipped.offset))
-    ok(c.by_handle(remoting.DEAD_LETTER, dead))
+    done(c.about(remoting.SKIP_MESSAGE, skipped.offset))
+    done(c.by_handle(remoting.DEAD_LETTER, dead))
     for _ in range(3):  # more often than there are attempts
         c.ack(good)
         c.change(head, suspend="true")
@@ -274,7 +273,7 @@ def dead(ctx):
     wait_for("both are dead", lambda: texts(dead_letters(broker)) == ["poison", "by hand"] and c.committed() == 2)
     assert texts(Consumer(broker, topic="%DLQ%G").pop()) == ["poison", "by hand"]
     long_name = Consumer(broker, "g" * 200)
-    ok(long_name.by_handle(remoting.DEAD_LETTER, long_name.pop(1)[0]))
+    done(long_name.by_handle(remoting.DEAD_LETTER, long_name.pop(1)[0]))
     with broker.client() as reader:
         wait_for("it is set aside", lambda: texts(reader.read_queue("TENON_UNDELIVERABLE", 0)) == ["poison"])
 
@@ -287,10 +286,10 @@ def leases(ctx):
     a, b = Consumer(broker, leaseOwner="a"), Consumer(broker, leaseOwner="b")
     assert numbers(a.pop(2, invisible=1, attemptId="x")) == [0, 1]
     assert [(r.offset, r.reconsume) for r in a.pop(2, attemptId="x")] == [(0, 0), (1, 0)]
-    assert numbers(b.pop()) == [2, 3] and ok(a.about(remoting.MESSAGE_STATE, 0)).ext["leaseOwner"] == "a"
+    assert numbers(b.pop()) == [2, 3] and done(a.about(remoting.MESSAGE_STATE, 0)).ext["leaseOwner"] == "a"
     waiting = b.start(poll=POLL)
     a.wait_parked(1)
-    ok(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "a", "end": "true"}))
+    done(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "a", "end": "true"}))
     assert [(r.offset, r.reconsume) for r in b.finish(waiting)] == [(0, 1), (1, 1)]
     broker.kill()
     broker.config = with_options(broker.config, lease="3s")
@@ -299,7 +298,7 @@ def leases(ctx):
     until = time.monotonic() + 7.5  # beyond what a promotion grants
     while time.monotonic() < until and other.state(0) == "IN_FLIGHT":
         before = time.monotonic()
-        ok(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "b"}))
+        done(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "b"}))
         renewed = before if other.state(0) == "IN_FLIGHT" else renewed
         time.sleep(0.1)
     assert sorted(numbers(other.take(4))) == [0, 1, 2, 3] and time.monotonic() - renewed >= 2.9
@@ -346,10 +345,10 @@ def memory_of_a_deleted_group(ctx):
     for group in range(21):
         c = Consumer(broker, f"G{group}")
         c.pop(1)
-        ok(c.about(remoting.SKIP_MESSAGE, count - 1))  # all before it are unsettled
+        done(c.about(remoting.SKIP_MESSAGE, count - 1))  # all before it are unsettled
     full = harness.cluster.memory_kb(broker.pid)
     for group in range(20):
-        ok(broker.call(remoting.DELETE_GROUP, {"groupName": f"G{group}"}))
+        done(broker.call(remoting.DELETE_GROUP, {"groupName": f"G{group}"}))
     assert full - before > 8000 and harness.cluster.memory_kb(broker.pid) < (before + full) / 2
 
 
@@ -396,13 +395,13 @@ def memory_cap(ctx):
     c, waits = Consumer(broker), Consumer(broker, topic="Empty")
     for group in range(unsettled // 640):
         for opaque in [c.start(consumerGroup=f"G{group}") for _ in range(20)]:
-            ok(c.client.wait(opaque))
+            done(c.client.wait(opaque))
     assert "unsettled_max" in c.ask().remark
 
     def refused():
         for _ in range(parked // 4):
             waits.start(poll=POLL)
-        ok(waits.client.call(remoting.POLLING_INFO, {**waits.names, "queueId": -1}))
+        done(waits.client.call(remoting.POLLING_INFO, {**waits.names, "queueId": -1}))
         return [a for a in waits.client.early.values() if a.code == FULL]
 
     assert "parked_max" in wait_for("a receive is refused", refused)[0].remark
@@ -433,7 +432,7 @@ def bad_requests(ctx):
     assert c.ask(queueId=1).code == INVALID and c.ask(topic="None").code == c.ask(topic="TENON_POP_JOURNAL").code == 17
     assert "property_filter" in c.ask(expType="SQL92", exp="a = 1").remark
     put_group(broker, "Off", consumeEnable=False)
-    ok(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields("WriteOnly"), perm=2)))
+    done(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields("WriteOnly"), perm=2)))
     assert c.ask(consumerGroup="Off").code == c.ask(topic="WriteOnly").code == 16
     message = c.pop()[0]
     for handle in ("", "0 1 2", "0 x 1 0 0 b 0 0", "0 1 1 0 7 b 0 0"):
@@ -448,7 +447,7 @@ def bad_requests(ctx):
     assert c.state(0) == "IN_FLIGHT"
     assert c.client.send("TENON_POP_JOURNAL", b"x", 0).code != 0 and c.client.pull("TENON_POP_JOURNAL", 0, 0).code == 17
     send(broker, ["full"], big="x" * 32680)
-    response = ok(c.ask())
+    response = done(c.ask())
     assert "POP_CK" not in remoting.records(response.body)[0].props
     c.ack(f"1 {response.ext['popTime']} {LONG} 0 0 broker-a 0 1")
     broker.stop()
@@ -467,7 +466,7 @@ def statistics(ctx):
     assert c.state(0) == "NOT_POPPED" and c.about(remoting.SKIP_MESSAGE, 0).code == STALE
     held = c.pop(6)
     c.ack(*held[2:])
-    stats = ok(broker.call(remoting.CONSUME_STATS, {"consumerGroup": "G"})).body.decode()
+    stats = done(broker.call(remoting.CONSUME_STATS, {"consumerGroup": "G"})).body.decode()
     assert [
         re.search(rf'"{key}":(\d+)', stats)[1]
         for key in ("consumerOffset", "pullOffset", "brokerOffset", "settledAhead")
@@ -501,11 +500,11 @@ def java_retry_topic(ctx):
     with remoting.Client(broker.address, source="127.0.0.2") as java:  # which is the born host of its own retries
         java.socket.sendall(f"PROXY TCP4 127.0.0.1 127.0.0.1 {broker.port} {broker.port}\r\n".encode())
         for body in (b"a", b"b"):
-            ok(java.call(remoting.SEND, dict(java.send_header("%RETRY%G_T", 0), j=3), body))
-    ok(
+            done(java.call(remoting.SEND, dict(java.send_header("%RETRY%G_T", 0), j=3), body))
+    done(
         broker.call(remoting.DELETE_GROUP, {"groupName": "G_T"})
     )  # the sends have made it; a Java broker's own retries do not
-    assert b"of the group" not in ok(c.ask(code=remoting.PEEK)).body
+    assert b"of the group" not in done(c.ask(code=remoting.PEEK)).body
     got = c.take(2)
     assert [(r.topic, r.reconsume, r.props["POP_CK"].split()[4]) for r in got] == [("T", 3, "1")] * 2
     c.ack(got[0])
@@ -531,7 +530,7 @@ def idle_and_pull(ctx):
     assert sorted(numbers(c.take(7))) == [0, 1, 2, 3, 4, 5, 100]
 
     def commits():
-        ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 4}))
+        done(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 4}))
         return c.state(0) == "NOT_POPPED"
 
     wait_for("the window gives way", lambda: commits() and c.committed() == 4)
@@ -554,7 +553,7 @@ def lite_topics(ctx):
         return broker.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode())
 
     a = Consumer(broker, topic="L", clientId="a")
-    ok(subscribe("a", ["x", "y"]))
+    done(subscribe("a", ["x", "y"]))
     waiting = a.start(1, poll=POLL, code=remoting.POP_LITE)
     a.wait_parked(1)
     for i, name in enumerate("zxxzyz"):
@@ -572,16 +571,16 @@ def lite_topics(ctx):
     assert subscribe("a", [f"n{i}" for i in range(2000)]).code == 2018
     broker.kill()
     a, b = Consumer(broker.start(), topic="L", clientId="a"), Consumer(broker, topic="L", clientId="b")
-    ok(subscribe("a", ["x", "y"], "COMPLETE_ADD"))
+    done(subscribe("a", ["x", "y"], "COMPLETE_ADD"))
     assert a.pop(code=remoting.POP_LITE) == []
     a.ack(*first, liteTopic="x")
     assert numbers(a.pop(code=remoting.POP_LITE)) == [2]
-    ok(subscribe("b", ["z"], offsetOption={"type": "TAIL_N", "value": 2}))
+    done(subscribe("b", ["z"], offsetOption={"type": "TAIL_N", "value": 2}))
     last = b.pop(code=remoting.POP_LITE)
     assert numbers(last) == [3, 5]
     for message in last:
         b.change(message, liteTopic="z")
-    ok(subscribe("b", ["z"], "PARTIAL_REMOVE"))
+    done(subscribe("b", ["z"], "PARTIAL_REMOVE"))
     assert b.pop(code=remoting.POP_LITE) == []
     broker.stop()
     broker.config["storage"]["options"]["multi_dispatch"] = False

@@ -4,7 +4,7 @@ import json
 import os
 import socket
 
-from tests.harness import case, remoting, topic_fields, wait_for
+from tests.harness import case, done, remoting, topic_fields, wait_for
 from tests.harness.audit import segment_path, segments
 from tests.harness.pair import (
     EXPIRING,
@@ -23,7 +23,6 @@ from tests.harness.pop_client import (
     Consumer,
     lone_broker,
     numbers,
-    ok,
     put_group,
     send,
     texts,
@@ -99,14 +98,14 @@ def unconfirmed(ctx):
     send(broker, range(4))
     c = Consumer(broker, leaseOwner="a", confirm="true")
     held = c.pop()
-    ok(c.by_handle(remoting.RENEW_LEASES, held[0], leaseOwner="a"))
+    done(c.by_handle(remoting.RENEW_LEASES, held[0], leaseOwner="a"))
     broker.kill()
     c = Consumer(broker.start())
-    ok(c.by_handle(remoting.RENEW_LEASES, held[1], leaseOwner="a"))
-    ok(c.by_handle(remoting.RENEW_LEASES, held[2], leaseOwner="b"))
-    ok(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "a", "doubt": "true"}))
-    ok(c.by_handle(remoting.RENEW_LEASES, held[3], leaseOwner="a"))
-    states = [ok(c.about(remoting.MESSAGE_STATE, offset)).ext for offset in range(4)]
+    done(c.by_handle(remoting.RENEW_LEASES, held[1], leaseOwner="a"))
+    done(c.by_handle(remoting.RENEW_LEASES, held[2], leaseOwner="b"))
+    done(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "a", "doubt": "true"}))
+    done(c.by_handle(remoting.RENEW_LEASES, held[3], leaseOwner="a"))
+    states = [done(c.about(remoting.MESSAGE_STATE, offset)).ext for offset in range(4)]
     assert [(int(s["visibleTime"]) - int(s["popTime"])) / 3_600_000 for s in states] == [3, 3, 1, 1]
     c.ack(*held)
 
@@ -125,7 +124,7 @@ def sigkill_after_rewrite(ctx):
     def rewritten():
         for _ in range(100):
             assert churn.ask().code == 0
-            ok(churn.client.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": owner, "end": "true"}))
+            done(churn.client.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": owner, "end": "true"}))
         return whole_states(broker) != before
 
     wait_for("the journal is written again", rewritten, every=0)
@@ -209,7 +208,7 @@ def async_pair(ctx):
     pair.master.kill()
     pair.proxy.stop()
     # A table can be ahead of the log, as when it has come from a Java master.
-    ok(
+    done(
         pair.slave.call(
             remoting.UPDATE_OFFSET, {"consumerGroup": "Ahead", "topic": TOPIC, "queueId": 0, "commitOffset": 25}
         )
@@ -220,7 +219,7 @@ def async_pair(ctx):
         c, outdated = Consumer(pair.slave, group, TOPIC), old[group][10:]
         assert {c.by_handle(remoting.ACK, message).code for message in outdated} == {STALE}
         assert numbers(c.take(len(repeated) + 12)) == repeated + list(range(100, 112))
-        assert {c.by_handle(remoting.ACK, message).code for message in outdated} == {STALE} and ok(
+        assert {c.by_handle(remoting.ACK, message).code for message in outdated} == {STALE} and done(
             c.batch_ack(outdated)
         ).ext["staleCount"] == "10"
         assert {c.state(i) for i in range(20, 32)} == {"IN_FLIGHT"} and c.pop() == []
@@ -279,7 +278,7 @@ def lite_expiry(ctx):
             "topic": topic,
             "liteTopicSet": list(names),
         }
-        ok(broker.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
+        done(broker.call(remoting.LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
         return Consumer(broker, group, topic, clientId="c")
 
     def gets(c, *expected):
@@ -296,7 +295,7 @@ def lite_expiry(ctx):
 
     for topic, minutes in (("L", 30), ("Busy", 90), ("Never", -1)):
         typed_topic(broker, topic, "LITE")
-        ok(expire_after(topic, minutes))
+        done(expire_after(topic, minutes))
         put(topic, "x", 0)
     for minutes in (-2, 43_201, "1h"):
         assert "use -1 to 43200" in expire_after("L", minutes).remark
@@ -373,7 +372,7 @@ def deletions(ctx):
         c = Consumer(broker, "Fifo", order="true")
         waiting = c.start(poll=POLL)
         c.wait_parked(1)
-        ok(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
+        done(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
         assert c.client.wait(waiting).code == 17
         broker.create_topic("T", 1)
         send(broker, range(100, 130))
@@ -382,13 +381,13 @@ def deletions(ctx):
             broker.start()
         c = Consumer(broker)
         assert numbers(c.take(30)) == list(range(100, 130)) and c.by_handle(remoting.ACK, old[0]).code == STALE
-        ok(broker.call(remoting.DELETE_GROUP, {"groupName": "G", "cleanOffset": "true"}))
+        done(broker.call(remoting.DELETE_GROUP, {"groupName": "G", "cleanOffset": "true"}))
         if kill:
             broker.kill()
             broker.start()
         put_group(broker)
         assert [r.reconsume for r in Consumer(broker).take(30)] == [0] * 30
-        ok(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
+        done(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
         broker.create_topic("T", 1)
 
 
@@ -399,7 +398,7 @@ def deletion_unseen(ctx):
     half_settled(broker)
     broker.stop()
     broker.config["plugins"] = {"without": [FEATURE]}
-    ok(broker.start().call(remoting.DELETE_TOPIC, {"topic": "T"}))
+    done(broker.start().call(remoting.DELETE_TOPIC, {"topic": "T"}))
     broker.create_topic("T", 1)
     send(broker, range(100, 130))
     broker.stop()
@@ -414,7 +413,7 @@ def retention(ctx):
     broker.create_topic("Filler", 1)
     send(broker, range(5))
     Consumer(broker).pop(3)
-    ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Away", "topic": "T", "queueId": 0, "commitOffset": 1}))
+    done(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Away", "topic": "T", "queueId": 0, "commitOffset": 1}))
     send(broker, ["x" * 100_000] * 6, "Filler")
     broker.stop()
     broker.config["retention"].update(EXPIRING["retention"], waiting_reserved_hours=0)
@@ -441,7 +440,7 @@ def queue_added(ctx):
     broker = lone_broker(ctx)
     broker.create_topic("Filler", 1)
     assert Consumer(broker).pop(initMode=1) == []
-    ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Pulls", "topic": "T", "queueId": 0, "commitOffset": 0}))
+    done(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Pulls", "topic": "T", "queueId": 0, "commitOffset": 0}))
     broker.create_topic("T", 2)
     send(broker, [0], queue=1)
     send(broker, ["x" * 100_000] * 6, "Filler")
@@ -470,7 +469,7 @@ def resent_before_deletion(ctx):
     c = Consumer(broker)
     send(broker, ["taken", "waits"], "%RETRY%G+T")
     c.change(c.take(1)[0])
-    ok(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
+    done(broker.call(remoting.DELETE_TOPIC, {"topic": "T"}))
     broker.create_topic("T", 1)
     assert c.pop() == []
 

@@ -1,13 +1,13 @@
 """POP's findings name messages and offsets that are at risk."""
 
-from tests.harness import case, remoting, wait_for
+from tests.harness import case, done, remoting, wait_for
 from tests.harness.findings import ever_found, findings, wait_ended, wait_found
 from tests.harness.java_pops import note_pop, with_revive_topic
-from tests.harness.pop_client import FEATURE, Consumer, lone_broker, ok, put_group, send, texts, with_options
+from tests.harness.pop_client import FEATURE, Consumer, lone_broker, put_group, send, texts, with_options
 
 
 def commit(broker, group, offset):
-    ok(
+    done(
         broker.call(
             remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": "T", "queueId": 0, "commitOffset": offset}
         )

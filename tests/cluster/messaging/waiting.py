@@ -8,11 +8,11 @@ import threading
 import time
 
 from tests import harness
-from tests.harness import case, packed, remoting, wait_for
+from tests.harness import case, done, packed, remoting, wait_for
 from tests.harness.guarded import batch
 from tests.harness.lite_client import NAME, PARENT, Subscriber, delete, put, put_parent, stored, with_lite
 from tests.harness.pair import inject_faults
-from tests.harness.pop_client import FEATURE, STALE, Consumer, lone_broker, numbers, ok, send, texts, typed_topic
+from tests.harness.pop_client import FEATURE, STALE, Consumer, lone_broker, numbers, send, texts, typed_topic
 from tests.harness.raft_group import CALM, Group
 from tests.harness.servers import merged, verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair
@@ -38,7 +38,7 @@ def arrived(broker, count, topic="T", queue=0):
 
 def sent(broker, body, props, topic="T", **header):
     with broker.client() as c:
-        return ok(c.send(topic, body.encode(), 0, {"UNIQ_KEY": body, **props}, **header))
+        return done(c.send(topic, body.encode(), 0, {"UNIQ_KEY": body, **props}, **header))
 
 
 def position(response):
@@ -59,11 +59,11 @@ def commit(broker, half, key, outcome=8):
 
 
 def send_back(broker, phys, level):
-    ok(broker.call(remoting.SEND_BACK, {"offset": phys, "group": "G", "delayLevel": level}))
+    done(broker.call(remoting.SEND_BACK, {"offset": phys, "group": "G", "delayLevel": level}))
 
 
 def delete_topic(broker, topic="T"):
-    ok(verdict(broker, remoting.DELETE_TOPIC, {"topic": topic}))
+    done(verdict(broker, remoting.DELETE_TOPIC, {"topic": topic}))
 
 
 def wait_dropped(web, **counts):
@@ -115,7 +115,7 @@ def sent_on_lite(ctx):
     text = remoting.properties({NAME: "a", DISPATCH: first.props[DISPATCH]}).encode()
     entry = struct.pack(">iiiii", 23 + len(text), 0, 0, 0, 1) + b"6" + struct.pack(">h", len(text)) + text
     with broker.client() as c:
-        ok(c.call(remoting.SEND_BATCH, c.send_header("T", 0, first.props, batch=True), entry * 2))
+        done(c.call(remoting.SEND_BATCH, c.send_header("T", 0, first.props, batch=True), entry * 2))
     broker.wait_dispatched()
     assert (stored(broker, "a"), stored(broker, "b"), numbers(read(broker, "%LMQ%own"))) == ([1], [4], [5])
     assert numbers(read(broker)) == [2, 5, 6, 6]
@@ -125,7 +125,7 @@ def sent_on_lite(ctx):
 def sent_on_committed(ctx):
     """It is a half message again only if its sender begins a transaction."""
     broker = lone_broker(ctx)
-    ok(commit(broker, sent(broker, "first", HALF, sys_flag=4), "first"))
+    done(commit(broker, sent(broker, "first", HALF, sys_flag=4), "first"))
     (first,) = arrived(broker, 1)
     assert first.props["TRAN_MSG"] == "true"
     sent(broker, "half", first.props | {"PGROUP": "other"}, sys_flag=4, group="other")
@@ -158,7 +158,7 @@ def priority(ctx):
     kinds = {"delayed": {"DELAY": 1}, "scheduled": {"TIMER_DELAY_MS": 100}, "half": HALF}
     responses = {name: sent(broker, name, {PRIORITY: 2, **props}, "P") for name, props in kinds.items()}
     assert {response.ext["queueId"] for response in responses.values()} == {"2"}
-    ok(commit(broker, responses["half"], "half"))
+    done(commit(broker, responses["half"], "half"))
     assert sorted(texts(arrived(broker, 3, "P", 2))) == sorted(kinds)
 
 
@@ -174,7 +174,7 @@ def pop_an_lmq(ctx):
     send(broker, [2], lmq, TAGS="a")
     send(broker, [3], TAGS="a", **{DISPATCH: lmq})
     c = Consumer(broker, topic=lmq)
-    assert numbers(remoting.records(ok(c.ask(code=remoting.PEEK)).body)) == [0, 1, 2, 3]
+    assert numbers(remoting.records(done(c.ask(code=remoting.PEEK)).body)) == [0, 1, 2, 3]
     got = c.take(4)
     assert numbers(got) == [int(r.props["POP_CK"].split()[7]) for r in got] == [0, 1, 2, 3]
     c.change(got.pop(1))
@@ -218,13 +218,13 @@ def end_with_their_topic(setup):
         assert refused.code == NO_TOPIC and "deleted" in refused.remark, refused
     assert master.call(remoting.RESUME_CHECK, {"msgId": old_half.ext["msgId"]}).code == NO_TOPIC
     send_back(master, position(old_plain), 1)
-    ok(commit(master, new_half, "new half"))
-    ok(commit(master, kept_half, "kept half"))
+    done(commit(master, new_half, "new half"))
+    done(commit(master, kept_half, "kept half"))
     setup.settle()
-    listed = json.loads(ok(master.call(remoting.LIST_DELAYED)).body)["entries"]
+    listed = json.loads(done(master.call(remoting.LIST_DELAYED)).body)["entries"]
     assert len(listed) == 4, listed
     for half, count in ((old_half, 0), (new_half, 2)):
-        located = ok(master.call(remoting.LOCATE, {"key": half.ext["msgId"], "topic": "T"}))
+        located = done(master.call(remoting.LOCATE, {"key": half.ext["msgId"], "topic": "T"}))
         assert len(json.loads(located.body)["records"]) == count, located.body
     setup.set_clock("hour-ahead")
     wait_dropped(webs[master], delayed=3, scheduled=1, half=1)
@@ -327,7 +327,7 @@ def in_a_batch(ctx):
     broker = lone_broker(ctx, with_lite())
     kinds = {"Kept": "+queue.type=BatchCQ", "Packed": packed.ATTRIBUTES, "Ranked": "+message.type=PRIORITY"}
     for topic, attributes in kinds.items():
-        ok(broker.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields(topic, 1), attributes=attributes)))
+        done(broker.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields(topic, 1), attributes=attributes)))
     wishes = [{"DELAY": 2}, LATER, {"TIMER_DELAY_MS": 9000}, {"TIMER_DELIVER_MS": 1 << 50}, {"TIMER_DELAY_SEC": "soon"}]
     wishes += [HALF, {DISPATCH: "%LMQ%a"}]
     idle = [{"DELAY": 0}, {"TIMER_DELAY_SEC": 0}, {"TIMER_DELIVER_MS": 1}, HALF | {"REAL_TOPIC": "T"}, {"k": "DELAY"}]
@@ -343,9 +343,9 @@ def in_a_batch(ctx):
                 refused = send_batch(topic, codec, {}, {}, {"KEYS": "k"} | wish, {})
                 assert refused.code == 13 and next(iter(wish)) in refused.remark, (topic, codec, wish, refused)
                 assert send_batch(topic, codec, wish, {}, {}).code == 13, (topic, codec, wish)
-            assert int(ok(send_batch(topic, codec, {}, *idle)).ext["queueOffset"]) == before
+            assert int(done(send_batch(topic, codec, {}, *idle)).ext["queueOffset"]) == before
             arrived(broker, before + len(idle), topic)
-        ok(send_batch("Ranked", None, {}, {}, {PRIORITY: 1}))  # Released SDKs batch these by themselves.
+        done(send_batch("Ranked", None, {}, {}, {PRIORITY: 1}))  # Released SDKs batch these by themselves.
 
 
 @case("deleted-lite")
@@ -395,7 +395,7 @@ def deleted_without_pop(ctx):
     delete_topic(broker.start())
     broker.create_topic("T", 1)
     send(broker, range(10, 13))
-    ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 0}))
+    done(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 0}))
     broker.stop()
     del broker.config["plugins"]
     c = Consumer(broker.start())
@@ -417,20 +417,20 @@ def commit_after_rollback(ctx):
         beat = {"clientID": "p", "producerDataSet": [{"groupName": "raw-producer"}]}
         producer.start(remoting.HEARTBEAT, body=json.dumps(beat).encode())
         asked = next(frame for frame in iter(producer.read, None) if frame.code == remoting.CHECK_BACK)
-    ok(
+    done(
         broker.call(
             remoting.END_TRANSACTION, {**asked.ext, "producerGroup": "raw-producer", "commitOrRollback": rollback}
         )
     )
-    ok(commit(broker, undone, "undone", rollback))
-    ok(commit(broker, kept, "kept"))
+    done(commit(broker, undone, "undone", rollback))
+    done(commit(broker, kept, "kept"))
     for end in (broker.stop, broker.kill, None):
         begin = len(broker.output().encode())
         for half, key in ((slow, "slow"), (undone, "undone")):
             response = commit(broker, half, key)
             assert response.code == too_late and "rolled back" in response.remark, response
-            ok(commit(broker, half, key, rollback))
-        ok(commit(broker, kept, "kept"))
+            done(commit(broker, half, key, rollback))
+        done(commit(broker, kept, "kept"))
         broker.wait_logged(
             "commit has come after the rollback", 'topic=T group=raw-producer id=slow keys="o-17"', begin=begin
         )
@@ -459,17 +459,17 @@ def given_up_outlasts(ctx):
     for first in (True, False):
         broker.kill()
         broker.start()
-        ok(commit(broker, halves["own"], "own"))
-        ok(commit(broker, halves["own"], "own"))
+        done(commit(broker, halves["own"], "own"))
+        done(commit(broker, halves["own"], "own"))
         if first:
-            ok(commit(broker, halves["undone"], "undone", rollback))
+            done(commit(broker, halves["undone"], "undone", rollback))
             wait_for("the tool lists them", lambda: "o-tool" in tool("peek", "-t", aside).stdout)
-            done = tool("waiting", "commit", "o-tool")
-            assert done.stdout == "1 message committed\n", done
+            result = tool("waiting", "commit", "o-tool")
+            assert result.stdout == "1 message committed\n", result
             broker.wait_dispatched()
-            done = tool("waiting", "commit", "o-tool")
-            assert done.returncode != 0 and "it is not given up" in done.stderr, done
-        ok(commit(broker, halves["tool"], "tool"))
+            result = tool("waiting", "commit", "o-tool")
+            assert result.returncode != 0 and "it is not given up" in result.stderr, result
+        done(commit(broker, halves["tool"], "tool"))
         assert commit(broker, halves["undone"], "undone").ext == {"errorCause": "rolled_back"}
         broker.wait_dispatched()
         assert texts(read(broker)) == ["own", "tool"]
@@ -484,16 +484,16 @@ def commit_after_rollback_raft(ctx):
     group.create_topic("T")
     old = group[group.leader()]
     undone, kept, running = (sent(old, key, HALF) for key in ("undone", "kept", "running"))
-    ok(commit(old, undone, "undone", rollback))
-    ok(commit(old, kept, "kept"))
+    done(commit(old, undone, "undone", rollback))
+    done(commit(old, kept, "kept"))
     old.kill()
     group.settle()
     leader = group[group.leader()]
     for node in (leader, group[group.followers()[0]]):
         response = commit(node, undone, "undone")
         assert response.code == too_late and "rolled back" in response.remark, response
-        ok(commit(node, kept, "kept"))
-    ok(commit(leader, running, "running"))
+        done(commit(node, kept, "kept"))
+    done(commit(leader, running, "running"))
     leader.wait_logged("commit has come after the rollback", "id=undone", count=2)
     assert texts(arrived(leader, 2)) == ["kept", "running"]
 

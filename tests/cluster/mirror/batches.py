@@ -2,7 +2,7 @@
 
 import itertools
 
-from tests.harness import case, guarded, packed, wait_for
+from tests.harness import case, done, packed, wait_for
 from tests.harness.mirrored import PlayedSource, Site, mirror_of, record_at
 from tests.harness.slow_bucket import batch_of
 
@@ -14,7 +14,7 @@ def send_batches(site, count=5, size=100):
     keys = [[f"k{next(NUMBERS)}" for _ in range(count)] for _ in packed.CODECS]
     with site.master.client() as c:
         for codec, some in zip(packed.CODECS, keys):
-            guarded.done(packed.send(c, c.send_header("T", 0, batch=True), batch_of(some, size), codec))
+            done(packed.send(c, c.send_header("T", 0, batch=True), batch_of(some, size), codec))
     site.master.wait_dispatched()
     return [*itertools.chain(*keys)]
 

@@ -1,8 +1,8 @@
 """A denial of a topic also holds for its messages in the mirror's own topics."""
 
-from tests.harness import case, guarded, remoting, wait_for
+from tests.harness import case, done, guarded, remoting, wait_for
 from tests.harness.audit import log_bytes
-from tests.harness.guarded import Caller, done, entry, refused
+from tests.harness.guarded import Caller, entry, refused
 from tests.harness.mirrored import Site, mirror_of
 from tests.harness.web import ADMIN, PEER, Web
 

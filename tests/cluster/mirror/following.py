@@ -8,7 +8,7 @@ import ssl
 import time
 import zlib
 
-from tests.harness import case, guarded, merged, remoting, sized, topic_fields, wait_for
+from tests.harness import case, done, guarded, merged, remoting, sized, topic_fields, wait_for
 from tests.harness.archive_site import COMPACT, Bucket
 from tests.harness.audit import Ledger, Producer, audit
 from tests.harness.certificates import issue
@@ -305,10 +305,10 @@ def secured_source(ctx):
     port, context = int(source.broker.split(":")[1]), ssl.create_default_context(cafile=source.ca.certificate)
     with guarded.Caller(port, ADMIN, tls=context) as c:
         for topic in ("T", "Forbidden"):
-            guarded.done(c.call(UPDATE_TOPIC, topic_fields(topic, 1)))
-            guarded.done(c.send(topic, b"a", 0))
-        guarded.done(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G"}).encode()))
-        guarded.done(c.call(UPDATE_OFFSET, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 1}))
+            done(c.call(UPDATE_TOPIC, topic_fields(topic, 1)))
+            done(c.send(topic, b"a", 0))
+        done(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G"}).encode()))
+        done(c.call(UPDATE_OFFSET, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 1}))
     source.wait_routed("Forbidden")
 
     def copy_as(account):

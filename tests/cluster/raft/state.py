@@ -7,9 +7,8 @@ import os
 import struct
 import time
 
-from tests.harness import case, merged, topic_fields, verdict, wait_for
+from tests.harness import case, done, merged, topic_fields, verdict, wait_for
 from tests.harness.audit import segment_path
-from tests.harness.guarded import done
 from tests.harness.pair import GROUP, TOPIC, commit, committed, inject_faults, succeeds
 from tests.harness.raft_group import PLUGIN, STEADY, Group, details, raft
 from tests.harness.remoting import ALL_OFFSETS, DELETE_TOPIC, LOCK, UNLOCK, UPDATE_OFFSET, UPDATE_TOPIC, UPDATE_TOPICS

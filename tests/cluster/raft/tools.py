@@ -2,10 +2,10 @@
 
 import json
 
-from tests.harness import case, remoting, wait_for
+from tests.harness import case, done, remoting, wait_for
 from tests.harness.pair import TOPIC
 from tests.harness.raft_group import STEADY, Group
-from tests.harness.web import commit, committed, done
+from tests.harness.web import commit, committed
 
 OFFSET_MOVED = 21
 

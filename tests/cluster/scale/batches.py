@@ -7,10 +7,9 @@ import zlib
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, cluster, grpc_site, guarded, packed, remoting, wait_for
+from tests.harness import case, cluster, done, grpc_site, guarded, packed, remoting, wait_for
 from tests.harness.archive_site import set_topic
 from tests.harness.grpc_site import metric
-from tests.harness.guarded import done
 from tests.harness.pop_client import Consumer, put_group
 
 TOPIC, MIB, BATCH_BYTES = "T", 1 << 20, 943_000

@@ -7,9 +7,8 @@ from pathlib import Path
 
 from tests import harness
 from tests.cluster.scale.costs import bytes_read, evict
-from tests.harness import Broker, case, remoting, wait_for
+from tests.harness import Broker, case, done, remoting, wait_for
 from tests.harness.guarded import batch
-from tests.harness.pop_client import ok
 from tests.harness.raft_group import Group
 from tests.harness.servers import merged
 from tests.harness.setups import wait_position_stored
@@ -41,7 +40,7 @@ class Store:
     def send(self, count, size, queue=0):
         with self.broker.client() as c:
             for n in range(self.count, self.count + count):
-                ok(c.send(TOPIC, b"x" * size, queue, {"KEYS": f"key-{n}"} if self.keys else {}))
+                done(c.send(TOPIC, b"x" * size, queue, {"KEYS": f"key-{n}"} if self.keys else {}))
         self.count += count
 
     def fill(self, megabytes):
@@ -99,7 +98,7 @@ def long_queues(ctx):
     for rounds in (10, 90):
         with broker.client() as c:
             for queue in list(range(10)) * rounds:
-                ok(c.send(TOPIC, body, queue, batch=True))
+                done(c.send(TOPIC, body, queue, batch=True))
                 store.count += 1000
         store.checkpoint()
         broker.kill()
@@ -158,7 +157,7 @@ def full_index_file(ctx):
     with store.broker.client() as c:
         for queue in range(2):
             keys = [f"key-{store.count}", *(f"{queue}.{n}" for n in range(ITEMS // 2))]
-            ok(c.send(TOPIC, b"x", queue, {"KEYS": " ".join(keys)}))
+            done(c.send(TOPIC, b"x", queue, {"KEYS": " ".join(keys)}))
             store.count += 1
     store.wait_indexed()
     store.broker.kill()

@@ -7,10 +7,10 @@ import socket
 import sys
 
 from tests import harness
-from tests.harness import cluster, findings, remoting, sanitizers
+from tests.harness import cluster, done, findings, remoting, sanitizers
 from tests.harness.pair import Pair
 from tests.harness.servers import HANG, wait_for
-from tests.harness.web import done, serve
+from tests.harness.web import serve
 
 QUEUES = 8
 GROUP = "consumer-group-#####"

@@ -6,10 +6,9 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, remoting, wait_for
+from tests.harness import Broker, case, done, remoting, wait_for
 from tests.harness.guarded import batch
 from tests.harness.pair import EXPIRING, expire_to
-from tests.harness.pop_client import ok
 from tests.harness.servers import merged, topic_fields
 
 TOPIC, SEGMENT, EXPIRED, LIVE = "Long", 16 << 20, 1000, 60_000
@@ -32,18 +31,18 @@ def long_queue(ctx):
     broker, thousand = Broker(ctx, None, config=CONFIG).start(), batch(*[{}] * 1000)
     broker.create_topic(TOPIC, 2)
     with broker.client() as c:
-        ok(c.send(TOPIC, thousand, 0, batch=True))
+        done(c.send(TOPIC, thousand, 0, batch=True))
         while broker.end() < SEGMENT:
-            ok(c.send(TOPIC, bytes(100 << 10), 1))
+            done(c.send(TOPIC, bytes(100 << 10), 1))
         for _ in range(LIVE // 1000):
-            ok(c.send(TOPIC, thousand, 0, batch=True))
+            done(c.send(TOPIC, thousand, 0, batch=True))
     return broker
 
 
 def assert_begins_with_the_log(broker):
     with broker.client() as c:
         assert (first := c.offset(remoting.MIN_OFFSET, TOPIC, 0)) == EXPIRED, first
-        ok(c.pull(TOPIC, 0, EXPIRED))
+        done(c.pull(TOPIC, 0, EXPIRED))
 
 
 @case("retention")
@@ -75,9 +74,9 @@ def tag_code(ctx):
     """A filter gets the message whose entry has a changed or wiped tag code, and the entry is rebuilt."""
     broker, first = long_queue(ctx), EXPIRED + LIVE
     with broker.client() as c:
-        ok(c.send(TOPIC, batch(*[{"TAGS": "paid"}, {"TAGS": "other"}] * 100), 0, batch=True))
+        done(c.send(TOPIC, batch(*[{"TAGS": "paid"}, {"TAGS": "other"}] * 100), 0, batch=True))
         for _ in range(90):  # A start compares the entries of the last 8 MiB with the log.
-            ok(c.send(TOPIC, bytes(100 << 10), 1))
+            done(c.send(TOPIC, bytes(100 << 10), 1))
 
     def paid():
         with broker.client() as c:
@@ -98,9 +97,9 @@ def expired_and_removed(ctx):
     broker = Broker(ctx, None, config=CONFIG).start()
     broker.create_topic(TOPIC, 2)
     with broker.client() as c:
-        ok(c.send(TOPIC, batch({}, {}, {}), 0, batch=True))
+        done(c.send(TOPIC, batch({}, {}, {}), 0, batch=True))
         while broker.end() < SEGMENT:
-            ok(c.send(TOPIC, bytes(100 << 10), 1))
+            done(c.send(TOPIC, bytes(100 << 10), 1))
     expire_to(SEGMENT, broker)
     broker.kill()
     broker.start().stop()
@@ -110,7 +109,7 @@ def expired_and_removed(ctx):
     for name in ("manifest", "checkpoint"):
         os.unlink(Path(broker.store, name))
     with broker.start().client() as c:
-        assert ok(c.send(TOPIC, b"x", 0)).ext["queueOffset"] == "3"
+        assert done(c.send(TOPIC, b"x", 0)).ext["queueOffset"] == "3"
 
 
 @case("start")
@@ -128,11 +127,11 @@ def start(ctx):
 def batch_queue(ctx):
     """A pull of a batch queue is not led past its messages, and a start rebuilds the entries."""
     broker = Broker(ctx, None, config=CONFIG).start()
-    ok(broker.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC, 1) | {"attributes": "+queue.type=BatchCQ"}))
+    done(broker.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC, 1) | {"attributes": "+queue.type=BatchCQ"}))
     with broker.client() as c:
         for _ in range(48):
             for request in [c.start(remoting.SEND, c.send_header(TOPIC, 0), b"x") for _ in range(500)]:
-                ok(c.wait(request))
+                done(c.wait(request))
     broker.stop()
     wipe(broker.start(), "batchconsumequeue", 46 * 12_000, 46 * 100)
     with broker.client() as c:

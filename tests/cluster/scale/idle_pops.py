@@ -7,9 +7,9 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import case, remoting, sanitizers, topic_fields, wait_for
+from tests.harness import case, done, remoting, sanitizers, topic_fields, wait_for
 from tests.harness.large_tables import QUEUES, write_tables
-from tests.harness.pop_client import NOTHING, POLL, Consumer, lone_broker, ok, put_group, send, texts, with_options
+from tests.harness.pop_client import NOTHING, POLL, Consumer, lone_broker, put_group, send, texts, with_options
 from tests.harness.remoting import DELETE_GROUP, NOTIFICATION, UPDATE_OFFSET, UPDATE_TOPIC
 from tests.harness.web import Web
 
@@ -58,7 +58,7 @@ def waiting(consumer, **fields):
 
 
 def bodies(response):
-    return texts(remoting.records(ok(response).body))
+    return texts(remoting.records(done(response).body))
 
 
 @case("wake-ups")
@@ -68,7 +68,7 @@ def wake_ups(ctx):
     broker = crowd.broker
     for topic in ("Fifo", "Full", "Other", "In_parts", "%RETRY%G0_In_parts", "Closed"):
         broker.create_topic(topic, 1)
-    ok(broker.call(UPDATE_TOPIC, dict(topic_fields("Grows", 2), readQueueNums=1)))
+    done(broker.call(UPDATE_TOPIC, dict(topic_fields("Grows", 2), readQueueNums=1)))
     crowd.park().wait_quiet()
 
     fifo = Consumer(broker, "G0", "Fifo", order="true")
@@ -77,7 +77,7 @@ def wake_ups(ctx):
     response = waiting(fifo)
     fifo.change(b, 500)
     fifo.ack(a)  # which was invisible for longer
-    fifo.ack(*remoting.records(ok(response()).body))
+    fifo.ack(*remoting.records(done(response()).body))
 
     full, other = Consumer(broker, "G0", "Full"), Consumer(broker, "G0", "Other")
     assert other.pop() == []
@@ -91,8 +91,8 @@ def wake_ups(ctx):
     retried = Consumer(broker, "G0", "In_parts")
     assert retried.pop() == []
     response = waiting(retried, code=NOTIFICATION)
-    ok(retried.client.send("%RETRY%G0_In_parts", b"e", 0, {"DELAY": "1"}))
-    ok(broker.call(DELETE_GROUP, {"groupName": "G0_In_parts"}))  # the send has made it, and it would own that topic
+    done(retried.client.send("%RETRY%G0_In_parts", b"e", 0, {"DELAY": "1"}))
+    done(broker.call(DELETE_GROUP, {"groupName": "G0_In_parts"}))  # the send has made it, and it would own that topic
     assert response().ext["hasMsg"] == "true"
 
     send(broker, "f", "Grows", queue=1)
@@ -121,7 +121,7 @@ def back_from_pulls(ctx):
     crowd.wait_quiet()  # which outlasts the lease
     for group in groups:
         fields = {"consumerGroup": group, "topic": "Both", "queueId": 0, "commitOffset": 2}
-        ok(broker.call(UPDATE_OFFSET, fields))
+        done(broker.call(UPDATE_OFFSET, fields))
     assert notified.client.wait(notified.start(code=NOTIFICATION)).ext["hasMsg"] == "true"
     late.ack(*held)
     got = [texts(consumer.pop()) for consumer in (popping, notified, late)]

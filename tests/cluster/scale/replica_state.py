@@ -7,10 +7,10 @@ from pathlib import Path
 
 from tests import harness
 from tests.compat.releases import built_bin
-from tests.harness import Broker, case, cluster, remoting, sanitizers, wait_for
+from tests.harness import Broker, case, cluster, done, remoting, sanitizers, wait_for
 from tests.harness.large_tables import QUEUES, write_tables
 from tests.harness.pair import node, succeeds, wait_state, wait_tables
-from tests.harness.pop_client import ok, put_group, send
+from tests.harness.pop_client import put_group, send
 from tests.harness.proxy import Proxy
 from tests.harness.servers import NameServer
 
@@ -47,7 +47,7 @@ class WatchedPair:
 
 
 def table(broker, code):
-    return remoting.java_json(ok(broker.call(code)).body.decode())
+    return remoting.java_json(done(broker.call(code)).body.decode())
 
 
 def commit(broker, group, topic, offset):
@@ -62,7 +62,7 @@ def committed(broker, group, topic):
 def gets_lock(broker, client):
     queue = {"topic": "T0", "brokerName": "broker-a", "queueId": 0}
     body = json.dumps({"consumerGroup": "G0", "clientId": client, "mqSet": [queue]}).encode()
-    return bool(json.loads(ok(broker.call(remoting.LOCK, body=body)).body)["lockOKMQSet"])
+    return bool(json.loads(done(broker.call(remoting.LOCK, body=body)).body)["lockOKMQSet"])
 
 
 def bytes_of_changes(ctx, groups):
@@ -70,10 +70,10 @@ def bytes_of_changes(ctx, groups):
     master = pair.master
     send(master, range(5), "T0")
     changes = {
-        "commit": lambda i: ok(commit(master, "G0", "T0", i + 1)),
+        "commit": lambda i: done(commit(master, "G0", "T0", i + 1)),
         "topic": lambda i: master.create_topic(f"T{i}", QUEUES + 1),
         "group": lambda i: put_group(master, f"New{i}"),
-        "deletion": lambda i: ok(master.call(remoting.DELETE_TOPIC, {"topic": f"T{i + 10}"})),
+        "deletion": lambda i: done(master.call(remoting.DELETE_TOPIC, {"topic": f"T{i + 10}"})),
     }
     sent = {}
     for name, change in changes.items():
@@ -81,7 +81,7 @@ def bytes_of_changes(ctx, groups):
         for i in range(5):
             before = pair.requests.carried["from"]
             change(i)
-            ok(commit(master, "G0", "T0", i))
+            done(commit(master, "G0", "T0", i))
             wait_for("the replica has it", lambda i=i: committed(pair.replica, "G0", "T0") == i, every=0.01)
             counts.append(pair.requests.carried["from"] - before)
         sent[name] = sum(counts) // len(counts)
@@ -106,14 +106,14 @@ def change_at_random(pair, draw):
         topic, group = f"T{draw.randrange(1, 6)}", f"G{draw.randrange(1, 4)}"
         kind = draw.randrange(6)
         if kind == 0:
-            ok(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
+            done(master.call(remoting.DELETE_TOPIC, {"topic": topic}))
         elif kind == 1:
-            ok(master.call(remoting.DELETE_GROUP, {"groupName": group, "cleanOffset": "true"}))
+            done(master.call(remoting.DELETE_GROUP, {"groupName": group, "cleanOffset": "true"}))
         else:
             master.create_topic(topic, draw.randrange(1, 9))
             put_group(master, group, retryMaxTimes=draw.randrange(99))
-            ok(commit(master, group, topic, 0))
-            ok(commit(master, f"G{draw.randrange(4, 8)}", "T0", int(send(master, "x", "T0")[0].ext["queueOffset"])))
+            done(commit(master, group, topic, 0))
+            done(commit(master, f"G{draw.randrange(4, 8)}", "T0", int(send(master, "x", "T0")[0].ext["queueOffset"])))
 
 
 @case("same-state")
@@ -148,7 +148,7 @@ def same_state(ctx):
     pair.log.partition()
     send(master, "x", "T0")
     for group in range(10, 20):
-        ok(commit(master, f"G{group}", "T0", 1))
+        done(commit(master, f"G{group}", "T0", 1))
         assert group != 15 or gets_lock(master, "first")
     change_at_random(pair, draw)
     pair.sync()
@@ -173,7 +173,7 @@ def re_created_topic(ctx):
     wait_for("the old message", lambda: read() == [b"a"])
     pair.log.partition()
     send(pair.master, "b", "T0")
-    ok(pair.master.call(remoting.DELETE_TOPIC, {"topic": "T0"}))
+    done(pair.master.call(remoting.DELETE_TOPIC, {"topic": "T0"}))
     pair.master.create_topic("T0")
     send(pair.master, "c", "T0")
     pair.sync()
@@ -205,7 +205,7 @@ def idle_queues(ctx):
     pair = WatchedPair(ctx, groups)
     with pair.master.start().client() as c:
         for i in range(groups * 5 // 2 * QUEUES):
-            ok(c.send(f"T{i // QUEUES}", b"x", i % QUEUES))
+            done(c.send(f"T{i // QUEUES}", b"x", i % QUEUES))
     wait_state(pair.replica.start(), "in-sync")
 
     def next_check():

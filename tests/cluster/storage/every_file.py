@@ -17,8 +17,8 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import arguments, case, runner
-from tests.harness.pop_client import Consumer, ok, put_group
+from tests.harness import arguments, case, done, runner
+from tests.harness.pop_client import Consumer, put_group
 from tests.harness.remoting import ALL_GROUPS, MAX_OFFSET, QUERY_OFFSET, UPDATE_OFFSET
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 from tests.harness.workload import BUSY, Workload, eventually, expect
@@ -131,7 +131,7 @@ class Bench:
         consumer = Consumer(master, "Popping", BUSY)
         self.workload.pop_on(consumer)
         consumer.close()
-        ok(master.call(UPDATE_OFFSET, dict(QUEUE, commitOffset=offset)))
+        done(master.call(UPDATE_OFFSET, dict(QUEUE, commitOffset=offset)))
         self.setup.settle()
         harness.wait_for(
             "all have the offset",

@@ -5,11 +5,11 @@ import zlib
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, cluster
+from tests.harness import Broker, case, cluster, done
 from tests.harness.archive_site import expire, lone, set_topic
 from tests.harness.audit import Ledger, audit
 from tests.harness.pair import GROUP, TOPIC, forget_strategy, refuses_to_start
-from tests.harness.web import commit, committed, done
+from tests.harness.web import commit, committed
 
 MEMORY = {"plugin": "tenon.store.memory"}
 

@@ -11,11 +11,10 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import GONE, Broker, case, remoting, wait_for
+from tests.harness import GONE, Broker, case, done, remoting, wait_for
 from tests.harness.audit import Ledger, audit, read_all, segment_path, wait_entry_written
 from tests.harness.disk_image import KINDS, PAGE, Disk, extents
 from tests.harness.pair import SEGMENT, TOPIC, Pair, inject_faults, queue_ends, remembers, succeeds
-from tests.harness.pop_client import ok
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.setups import wait_position_stored
 
@@ -178,7 +177,7 @@ def created_again(ctx, length):
     old.fill(pair.master, 20)
     pair.settle().slave.stop()
     old.fill(pair.master, 4)
-    ok(pair.master.call(remoting.DELETE_TOPIC, {"topic": QUIET}))
+    done(pair.master.call(remoting.DELETE_TOPIC, {"topic": QUIET}))
     pair.master.create_topic(QUIET, 2)
     new.fill(pair.master, 3 if length == "shorter" else 30)
 
@@ -205,10 +204,10 @@ def deleted_while_away(ctx):
     pair.fill(4)
     wait_for("the master knows its slave", lambda: remembers(pair.master, pair.slave))
     pair.settle().slave.stop()
-    ok(pair.master.call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
+    done(pair.master.call(remoting.DELETE_TOPIC, {"topic": TOPIC}))
     pair.master.stop()
     groups = [{"groupName": f"G{i}", "subscriptionDataSet": []} for i in range(5)]
-    ok(
+    done(
         pair.slave.start().call(
             remoting.HEARTBEAT, body=json.dumps({"clientID": "reader@1", "consumerDataSet": groups}).encode()
         )
@@ -225,7 +224,7 @@ def entry_without_record(ctx, kind):
     its place."""
     broker, disk, ledger = lone(ctx, kind)
     with start_with_flush(broker, "async").client() as c:
-        ok(c.send(QUIET, b"lost" * 15_000, 0))
+        done(c.send(QUIET, b"lost" * 15_000, 0))
     wait_entry_written(broker, QUIET, 0, 10)
     broker.kill()
     disk.write_back(queue_file(broker))
@@ -364,7 +363,7 @@ def torn_record(ctx, where):
     broker.create_topic(QUIET, 1)
     properties = {"note": "n" * (2 * PAGE if where == "middle-page" else 200), "TAGS": "tag", "KEYS": "key"}
     with broker.client() as c:
-        ok(c.send(QUIET, b"1", 0, properties))
+        done(c.send(QUIET, b"1", 0, properties))
         first = wait_for("the first message", lambda: c.read_queue(QUIET, 0))[0]
     broker.stop()
     tear = {"topic": first.raw.index(QUIET.encode()) + 2, "last-bytes": first.size - 3}.get(
@@ -372,14 +371,14 @@ def torn_record(ctx, where):
     )
     padding = -(first.size + tear) % PAGE
     with broker.start().client() as c:
-        ok(c.send(QUIET, b"2" * (1 + padding), 0, properties))
+        done(c.send(QUIET, b"2" * (1 + padding), 0, properties))
     broker.kill()
     zero(segment_path(broker.store, 0), first.size + padding + tear, PAGE)
     with broker.start().client() as c:
         served = c.read_queue(QUIET, 0)
         assert [r.raw for r in served] == [first.raw], f"served with the properties {served[-1].property_text[-60:]!r}"
         assert c.view(0)[1] and not c.view(first.size)[1], "only the first is served by its id"
-        assert ok(c.send(QUIET, b"3", 0)).ext["queueOffset"] == "1"
+        assert done(c.send(QUIET, b"3", 0)).ext["queueOffset"] == "1"
 
 
 if __name__ == "__main__":

@@ -10,10 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests import harness
-from tests.harness import HANG, Broker, case, cluster, remoting, topic_fields, wait_for
+from tests.harness import HANG, Broker, case, cluster, done, remoting, topic_fields, wait_for
 from tests.harness.lite_client import NAME, Subscriber, put_parent, with_lite
 from tests.harness.pair import believe_clock, fails, inject_faults
-from tests.harness.pop_client import POLL, Consumer, numbers, ok, send
+from tests.harness.pop_client import POLL, Consumer, numbers, send
 from tests.harness.web import Web, consumed, give_up
 
 PARKING_PROBE, BLOCKING_PROBE = 7001, 7002
@@ -104,7 +104,7 @@ class Rig:
         }
 
     def finish_reads(self, reads):
-        got = {name: ok(self.client.wait(opaque)) for name, opaque in reads.items()}
+        got = {name: done(self.client.wait(opaque)) for name, opaque in reads.items()}
         assert [numbers(remoting.records(got[name].body)) for name in ("pull", "filter", "id", "key")] == [
             list(range(12)),
             [10, 11],
@@ -161,7 +161,7 @@ def blocking(ctx):
     for reads in rounds:
         rig.finish_reads(reads)
     assert numbers(popper.finish(pop)) == list(range(12))
-    ok(burier.client.wait(burial))
+    done(burier.client.wait(burial))
     assert rig.dead_letters("Burier") == [7]
 
 
@@ -205,7 +205,7 @@ def lite_store_times(ctx):
             wait_for("the pop waits", lambda: "still being loaded" in first.ask().remark)
             rig.others_go_on()
             rig.switch()
-            ok(subscribed.result())
+            done(subscribed.result())
         first.gets(6, 7)
         send(broker, [8], parent, **{NAME: "a"})
         late.gets(8)
@@ -222,7 +222,7 @@ def old_plugins(ctx):
     rig.others_go_on()
     rig.switch()
     rig.finish_reads(reads)
-    seen = ok(rig.client.wait(probe)).ext
+    seen = done(rig.client.wait(probe)).ext
     assert (seen["calls"], seen["role"]) == ("1", "0")  # served once, by an instance of its own
     rig.switch("fail", "hold")
     for opaque in [*rig.start_reads().values(), rig.client.start(BLOCKING_PROBE, body=asked)]:
@@ -246,7 +246,7 @@ def failures(ctx):
             )
         a = Consumer(rig.broker, "-".join(switches), "Slow").ask(poll=POLL)
         assert a.code == 1 and REASON in a.remark, (switches, a.code, a.remark)
-        ok(rig.client.call(remoting.TOPIC_STATS, {"topic": "Slow"}))
+        done(rig.client.call(remoting.TOPIC_STATS, {"topic": "Slow"}))
         traced = rig.client.call(remoting.LOCATE, {"key": rig.slow[1].ext["msgId"]})
         assert REASON in (traced.remark or traced.body.decode()), switches
         scrape = rig.web.scrape()
@@ -267,7 +267,7 @@ def never(ctx):
     popper = Consumer(rig.broker, "G", "Slow")
     rig.switch("hold")
     reads, pop = rig.start_reads(), popper.start(poll=POLL)
-    ok(rig.broker.call(remoting.TOPIC_STATS, {"topic": "Slow"}))
+    done(rig.broker.call(remoting.TOPIC_STATS, {"topic": "Slow"}))
     for a in [
         Consumer(rig.broker, "Hasty", "Slow").ask(),
         *map(rig.client.wait, reads.values()),
@@ -292,7 +292,7 @@ def gaps(ctx):
         ({"queueOffset": 3, "maxMsgNums": 2}, [5, 8], 11),
         ({"subscription": "n > 5", "expressionType": "SQL92"}, [8, 11], 12),
     ):
-        a = ok(rig.client.wait(rig.start_pull(**fields)))
+        a = done(rig.client.wait(rig.start_pull(**fields)))
         assert (numbers(remoting.records(a.body)), int(a.ext["nextBeginOffset"])) == (wanted, then)
     popper = Consumer(rig.broker, "G", "Slow")
     assert [r.offset for count in (1, 3) for r in popper.pop(count, poll=POLL)] == [2, 5, 8, 11]
@@ -310,17 +310,17 @@ def wrapper_as_feature(ctx):
     """One instance, which learns its role and its threads, and takes inner batches apart as the file store does."""
     rig = Rig(ctx, "parking")
     c = rig.client
-    ok(c.pull("Fast", 0, 0))
-    seen = ok(c.call(PARKING_PROBE)).ext
+    done(c.pull("Fast", 0, 0))
+    seen = done(c.call(PARKING_PROBE)).ext
     assert (seen["role"], seen["probed_at"], seen["served_at"]) == ("1", "4", "8"), seen
-    ok(c.call(remoting.UPDATE_TOPIC, dict(topic_fields("Batches", 1), attributes="+queue.type=BatchCQ")))
+    done(c.call(remoting.UPDATE_TOPIC, dict(topic_fields("Batches", 1), attributes="+queue.type=BatchCQ")))
     parts = [(b"first", b"KEYS\1a\2"), (b"\xff" * 300, b"TAGS\1b\2mine\1own"), (b"third", b"")]
     body = b"".join(
         struct.pack(">5i", 22 + len(b) + len(p), 0, 0, len(b), len(b)) + b + struct.pack(">h", len(p)) + p
         for b, p in parts
     )
     first = position(
-        ok(
+        done(
             c.call(
                 remoting.SEND_BATCH,
                 c.send_header("Batches", 0, {"zone": "shared", "UNIQ_KEY": "all", "more": "1"}, batch=True),
@@ -329,7 +329,7 @@ def wrapper_as_feature(ctx):
         )
     )
     wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, "Batches", 0) == 3)
-    assert [ok(c.call(PARKING_PROBE, body=b"%d %d" % (first - 1, i))).body for i in range(4)] == [
+    assert [done(c.call(PARKING_PROBE, body=b"%d %d" % (first - 1, i))).body for i in range(4)] == [
         c.view(first + i)[1][0].raw for i in range(3)
     ] + [b""]
     twice = Broker(

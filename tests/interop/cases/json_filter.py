@@ -2,8 +2,7 @@
 
 import zlib
 
-from tests.harness import HANG, filtering, popping, wait_for
-from tests.harness.guarded import done
+from tests.harness import HANG, done, filtering, popping, wait_for
 from tests.harness.pair import succeeds
 from tests.harness.raft_group import Group
 from tests.harness.runner import case

@@ -4,8 +4,8 @@ import json
 import os
 from pathlib import Path
 
-from tests.harness import cluster, remoting, topic_fields, wait_for
-from tests.harness.guarded import done, position
+from tests.harness import cluster, done, remoting, topic_fields, wait_for
+from tests.harness.guarded import position
 from tests.harness.mirrored import Site, identity, mirror_of
 from tests.harness.pair import fails
 from tests.harness.pop_client import Consumer, texts

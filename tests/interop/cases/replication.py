@@ -4,7 +4,7 @@ import json
 import os
 import signal
 
-from tests.harness import HANG, Broker, NameServer, guarded, remoting, topic_fields, wait_for
+from tests.harness import HANG, Broker, NameServer, done, guarded, remoting, topic_fields, wait_for
 from tests.harness import cluster as clusters
 from tests.harness.archive_mixed import assert_no_floor
 from tests.harness.archive_site import LONG, Bucket, set_topic
@@ -342,7 +342,7 @@ def java_master_retention(ctx):
     namesrv = NameServer(ctx).start()
     master = JavaBroker(ctx, "5.3.3", namesrv.address)
     master.start()
-    guarded.done(set_topic(master, LONG))
+    done(set_topic(master, LONG))
     Ledger(TOPIC).fill(master, 8)
     slave = node(ctx, namesrv, 1, "async", Bucket(ctx).config()).start()
     wait_level(master, slave)
@@ -370,9 +370,9 @@ def fill_signed(port):
     """Returns the end of the log."""
     with guarded.Caller(port, guarded.ADMIN) as c:
         wait_for("the broker serves", lambda: c.call(remoting.RUNTIME_INFO).code == OK)
-        guarded.done(c.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC)))
+        done(c.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC)))
         for n in range(20):
-            guarded.done(c.send(TOPIC, b"message", n % 4))
+            done(c.send(TOPIC, b"message", n % 4))
         return int(json.loads(c.call(remoting.RUNTIME_INFO).body)["table"]["commitLogMaxOffset"])
 
 
