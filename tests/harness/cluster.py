@@ -180,38 +180,23 @@ class Process:
         self.output.close()
 
 
-class Tenon:
-    """`tenon dev`: name server and broker in one process."""
-    kind = "tenon"
-    overrides = {}  # settings, as variables of the environment
+class Restartable:
+    """Starts and stops one of our servers, any number of times. A subclass supplies argv(), log_path, and serves, which is
+    the `ready` of Process."""
+    process, patience = None, PATIENCE
 
-    def __init__(self, folder, store=None, memory=False, config=""):
-        """config: text of a broker's configuration file; without a table [retention], nothing is deleted."""
-        self.folder, self.memory, self.config = folder, memory, config if not config or "[retention]" in config else f"{config}\n{KEEP_ALL}"
-        os.makedirs(folder, exist_ok=True)
-        self.store = store or os.path.join(folder, "store")
-        self.namesrv_port, self.broker_port = free_port(), free_port()
-        self.namesrv, self.broker = f"127.0.0.1:{self.namesrv_port}", f"127.0.0.1:{self.broker_port}"
-        self.process = None
+    def environment(self):
+        return None  # that of this program
 
-    def argv(self):
-        more = []
-        if self.config:
-            path = os.path.join(self.folder, "broker.toml")
-            with open(path, "w") as f:
-                f.write(self.config)
-            more = ["--config", path]
-        return [os.path.join(BIN, "tenon"), "dev", "--namesrv-port", str(self.namesrv_port), "--broker-port", str(self.broker_port)] + (["--memory"] if self.memory else ["--store", self.store]) + more
-
-    def start(self, ready="serving: "):
-        # The ports are open before the broker has registered.
-        self.process = Process(self.argv(), os.path.join(self.folder, "tenon.log"), ready, env=dict(os.environ, **self.overrides))
+    def start(self):
+        self.process = Process(self.argv(), self.log_path, self.serves, self.patience, self.environment())
         return self
 
     def stop(self):
+        """SIGTERM; the process must end by itself and without an error."""
         if self.process:
             process, self.process = self.process, None
-            process.stop()
+            process.stop(self.patience)
 
     def kill(self):
         if self.process:
@@ -223,27 +208,59 @@ class Tenon:
         return self.process.pid
 
 
+class Tenon(Restartable):
+    """`tenon dev`: name server and broker in one process."""
+    kind = "tenon"
+    serves = "serving: "  # The ports are open before the broker has registered.
+    overrides = {}  # settings, as variables of the environment
+
+    def __init__(self, folder, store=None, memory=False, config=""):
+        """config: text of a broker's configuration file; without a table [retention], nothing is deleted."""
+        self.folder, self.memory, self.config = folder, memory, config if not config or "[retention]" in config else f"{config}\n{KEEP_ALL}"
+        os.makedirs(folder, exist_ok=True)
+        self.store = store or os.path.join(folder, "store")
+        self.namesrv_port, self.broker_port = free_port(), free_port()
+        self.namesrv, self.broker = f"127.0.0.1:{self.namesrv_port}", f"127.0.0.1:{self.broker_port}"
+        self.log_path = os.path.join(folder, "tenon.log")
+
+    def argv(self):
+        more = config_option(self.folder, self.config) if self.config else []
+        return [os.path.join(BIN, "tenon"), "dev", "--namesrv-port", str(self.namesrv_port), "--broker-port", str(self.broker_port)] + (["--memory"] if self.memory else ["--store", self.store]) + more
+
+    def environment(self):
+        return dict(os.environ, **self.overrides)
+
+
+def config_option(folder, text, name="broker.toml"):
+    """Writes a configuration file, and returns the arguments that name it."""
+    path = os.path.join(folder, name)
+    with open(path, "w") as f:
+        f.write(text)
+    return ["--config", path]
+
+
+def configured_broker(folder, text):
+    """The command line of tenon-broker with this text as its whole configuration."""
+    return [os.path.join(BIN, "tenon-broker"), *config_option(folder, text)]
+
+
 def namesrv_argv(folder, port):
     """Command line of our name server alone; its key-value file lies in folder."""
     return [os.path.join(BIN, "tenon-namesrv"), "--host", "127.0.0.1", "--port", str(port), "--kv-config", os.path.join(folder, "kvConfig.json")]
 
 
-def broker_argv(folder, port, namesrv):
-    """Command line of our broker alone; its file and its store lie in folder."""
-    path = os.path.join(folder, "broker.toml")
-    with open(path, "w") as f:
-        f.write(f'[broker]\nname = "broker-t"\nlisten_host = "127.0.0.1"\nport = {port}\nnamesrv = ["{namesrv}"]\nstore_root = "{folder}/store"\n{KEEP_ALL}')
-    return [os.path.join(BIN, "tenon-broker"), "--config", path]
+def broker_argv(folder, port, namesrv, more=""):
+    """Command line of our broker alone; its file and its store lie in folder. more: further tables."""
+    return configured_broker(folder, f'[broker]\nname = "broker-t"\nlisten_host = "127.0.0.1"\nport = {port}\nnamesrv = ["{namesrv}"]\nstore_root = "{folder}/store"\n{KEEP_ALL}{more}')
 
 
-class Program:
-    """One of our servers alone."""
+class Program(Restartable):
+    """One of our servers alone, with a fixed command line. It starts at once."""
 
-    def __init__(self, argv, folder, address):
-        self.process = Process(argv, os.path.join(folder, os.path.basename(argv[0]) + ".log"), lambda: listening(address))
-
-    def stop(self):
-        self.process.stop()
+    def __init__(self, argv, folder, address, patience=PATIENCE):
+        self.argv, self.serves, self.patience = lambda: argv, lambda: listening(address), patience
+        self.log_path = os.path.join(folder, os.path.basename(argv[0]) + ".log")
+        self.start()
 
 
 class Java:

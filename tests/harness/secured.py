@@ -1,6 +1,5 @@
 """A name server and a broker with TLS, access control, both or neither, set up as docs/security.md says."""
 
-import os
 import ssl
 from pathlib import Path
 
@@ -28,7 +27,7 @@ class Secured:
         self.folder, self.tls, self.acl = folder, tls, acl
         self.ca = authority(folder) if tls and not self_signed else None
         self.namesrv, self.broker = f"127.0.0.1:{cluster.free_port()}", f"127.0.0.1:{cluster.free_port()}"
-        self.processes: list[cluster.Process] = []
+        self.processes: list[cluster.Program] = []
 
     def _tables(self, server: str) -> str:
         """What secures a server; each has files of its own."""
@@ -46,27 +45,19 @@ class Secured:
             peer += f'access_key = "{ADMIN[0]}"\nsecret_key = "{ADMIN[1]}"\n'
         return text + peer if server == "broker" else text
 
-    def _launch(self, server: str, address: str, argv: list[str]) -> None:
-        with open(os.path.join(self.folder, server + ".toml"), "a") as f:
-            f.write(self._tables(server))
-        self.processes.append(
-            cluster.Process(argv, os.path.join(self.folder, server + ".log"), lambda: cluster.listening(address), 90)
-        )
-
     def start(self) -> "Secured":
         ports = [int(address.split(":")[1]) for address in (self.namesrv, self.broker)]
-        self._launch(
-            "namesrv",
-            self.namesrv,
-            [*cluster.namesrv_argv(self.folder, ports[0]), "--config", os.path.join(self.folder, "namesrv.toml")],
-        )
-        self._launch("broker", self.broker, cluster.broker_argv(self.folder, ports[1], self.namesrv))
+        argv = cluster.namesrv_argv(self.folder, ports[0])
+        argv += cluster.config_option(self.folder, self._tables("namesrv"), "namesrv.toml")
+        self.processes.append(cluster.Program(argv, self.folder, self.namesrv, 90))
+        argv = cluster.broker_argv(self.folder, ports[1], self.namesrv, self._tables("broker"))
+        self.processes.append(cluster.Program(argv, self.folder, self.broker, 90))
         self.wait_routed("TBW102")
         return self
 
     def stop(self) -> None:
         while self.processes:
-            self.processes.pop().stop(90)
+            self.processes.pop().stop()
 
     def wait_routed(self, topic: str) -> None:
         with remoting.Client(

@@ -76,44 +76,38 @@ def shim(source):
     return library
 
 
-class Server:
-    """A process that can be started any number of times. It is stopped when the case ends."""
+class Server(cluster.Restartable):
+    """A server that belongs to a case. It is stopped when the case ends."""
+
+    patience = HANG
 
     def __init__(self, ctx, label, port):
         self.folder, self.port, self.address = ctx.temp(label), port, f"127.0.0.1:{port}"
-        self.process, self.env, self.logged_before = None, {}, 0
+        self.env, self.logged_before = {}, 0
         self.log_path = os.path.join(self.folder, "output.log")
         ctx.keep(self)
-
-    def argv(self):
-        raise NotImplementedError
 
     def serves(self):
         return cluster.listening(self.address)
 
     def start(self):
         self.logged_before = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0
-        argv, env = self.argv(), dict(os.environ, **self.defaults(), **self.env)
+        return super().start()
+
+    def environment(self):
+        env = dict(os.environ, **self.defaults(), **self.env)
         if arguments.late:
             env["LD_PRELOAD"] = f"{env.get('LD_PRELOAD', '')} {shim('late_shim.c')}"
-        self.process = cluster.Process(argv, self.log_path, self.serves, HANG, env)
-        return self
+        return env
 
     def defaults(self):
         """Settings as environment variables, which an older release ignores if it lacks them."""
         return {}
 
     def stop(self):
-        """SIGTERM; the process must end by itself and without an error."""
         if self.process:
             self.thaw()
-            process, self.process = self.process, None
-            process.stop(HANG)
-
-    def kill(self):
-        if self.process:
-            self.process.kill()
-            self.process = None
+        super().stop()
 
     def exit_code(self):
         """Waits for a process that is to end by itself."""
@@ -127,10 +121,6 @@ class Server:
 
     def thaw(self):
         self.process.process.send_signal(signal.SIGCONT)
-
-    @property
-    def pid(self):
-        return self.process.pid
 
     def limit_memory(self, limit):
         """In bytes of data. A sanitizer needs far more address space, so there a case runs without the limit."""
@@ -224,10 +214,7 @@ class Broker(Server):
         return self.config["broker"]["store_root"]
 
     def argv(self):
-        path = os.path.join(self.folder, "broker.toml")
-        with open(path, "w") as f:
-            f.write(toml(self.config))
-        return [os.path.join(cluster.BIN, "tenon-broker"), "--config", path]
+        return cluster.configured_broker(self.folder, toml(self.config))
 
     def defaults(self):
         return {} if self.lingers or "replication" not in self.config else {"TENON_FORWARDING__LINGER_MS": "0"}

@@ -57,10 +57,7 @@ class Run:
         text += "".join(f'[[filter]]\nplugin = "{f}"\n' for f in filters)
         if "txn" in self.options.kinds:
             text += TXN_TOML
-        path = os.path.join(self.folder, "broker.toml")
-        with open(path, "w") as f:
-            f.write(text)
-        return [os.path.join(cluster.BIN, "tenon-broker"), "--config", path]
+        return cluster.configured_broker(self.folder, text)
 
     def start(self):
         t0 = time.monotonic()

@@ -29,31 +29,21 @@ def loopback():
 
 def start_namesrv(ctx, port, config="", host="127.0.0.1"):
     folder = ctx.temp("namesrv")
-    path = os.path.join(folder, "namesrv.toml")
-    with open(path, "w") as f:
-        f.write(config)
-    argv = [os.path.join(cluster.BIN, "tenon-namesrv"), "--host", host, "--port", str(port), "--config", path]
+    argv = [os.path.join(cluster.BIN, "tenon-namesrv"), "--host", host, "--port", str(port)]
+    argv += cluster.config_option(folder, config, "namesrv.toml")
     return ctx.keep(cluster.Process(argv, os.path.join(folder, "namesrv.log"), "serving: "))
 
 
 def start_broker(ctx, namesrv, config="", port=None, env=None):
     """config: continues the table [broker]."""
     folder = ctx.temp("broker")
-    path = os.path.join(folder, "broker.toml")
     host = "" if "listen_host" in config else 'listen_host = "127.0.0.1"\n'
-    with open(path, "w") as f:
-        f.write(
-            f'{cluster.KEEP_ALL}{RELAXED}[broker]\nname = "b"\n{host}port = {port or free_port()}\nnamesrv = '
-            f'["{namesrv}"]\nstore_root = "{folder}/store"\n{config}'
-        )
-    return ctx.keep(
-        cluster.Process(
-            [os.path.join(cluster.BIN, "tenon-broker"), "--config", path],
-            os.path.join(folder, "broker.log"),
-            "serving: ",
-            env=env,
-        )
+    argv = cluster.configured_broker(
+        folder,
+        f'{cluster.KEEP_ALL}{RELAXED}[broker]\nname = "b"\n{host}port = {port or free_port()}\nnamesrv = '
+        f'["{namesrv}"]\nstore_root = "{folder}/store"\n{config}',
     )
+    return ctx.keep(cluster.Process(argv, os.path.join(folder, "broker.log"), "serving: ", env=env))
 
 
 def master_in_route(namesrv, topic="TBW102"):

@@ -22,6 +22,8 @@ TOPIC, GROUP, PRODUCER, CLUSTER = "ToolTopic", "ToolGroup", "ToolProducer", "Def
 class Pair(Tenon):
     """`tenon dev` with a synchronous slave."""
 
+    serves = '"brokers"'
+
     def argv(self):
         return [
             super().argv()[0],
@@ -38,7 +40,7 @@ class Pair(Tenon):
         ]
 
     def start(self):
-        super().start(ready='"brokers"')
+        super().start()
         told = json.loads(
             wait_for("the addresses", lambda: re.search(r'^\{.*"brokers".*\}$', self.process.text(), re.M)).group(0)
         )

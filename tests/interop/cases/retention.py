@@ -182,9 +182,7 @@ def sync_flush_error(ctx):
     if not shutil.which("cc"):
         raise clients.Missing("no C compiler")
     subprocess.run(["cc", "-shared", "-fPIC", "-x", "c", "-", "-o", shim, "-ldl"], input=SHIM, text=True, check=True)
-    argv = clusters.broker_argv(folder, port, "127.0.0.1:1")
-    with open(os.path.join(folder, "broker.toml"), "a") as f:
-        f.write('[storage.options]\nflush = "sync"\n')
+    argv = clusters.broker_argv(folder, port, "127.0.0.1:1", '[storage.options]\nflush = "sync"\n')
     ready, log = (lambda: clusters.listening(f"127.0.0.1:{port}")), os.path.join(folder, "broker.log")
     broker = clusters.Process(argv, log, ready, env=dict(os.environ, LD_PRELOAD=shim, BROKEN_DISK=trigger))
     topic = unique("BrokenDisk_")

@@ -1,5 +1,4 @@
 """Messages for any time: unmodified 5.3.3 client, kills with much pending, folders that change between the brokers."""
-import os
 import random
 import time
 
@@ -20,33 +19,16 @@ def now_ms():
     return int(time.time() * SECOND)
 
 
-class Alone:
+class Alone(clusters.Program):
     """Our name server and broker as two programs, with a configuration of their own; the broker restarts on its folder."""
 
     def __init__(self, ctx, more):
         self.folder = ctx.temp("alone")
         self.namesrv_port, self.broker_port = clusters.free_port(), clusters.free_port()
         self.namesrv, self.broker = f"127.0.0.1:{self.namesrv_port}", f"127.0.0.1:{self.broker_port}"
-        self.argv = clusters.broker_argv(self.folder, self.broker_port, self.namesrv)
-        with open(os.path.join(self.folder, "broker.toml"), "a") as f:
-            f.write(more)
         self.server = ctx.keep(clusters.Program(clusters.namesrv_argv(self.folder, self.namesrv_port), self.folder, self.namesrv))
-        self.process = None
+        super().__init__(clusters.broker_argv(self.folder, self.broker_port, self.namesrv, more), self.folder, self.broker)
         ctx.keep(self)
-
-    def start(self):
-        self.process = clusters.Process(self.argv, os.path.join(self.folder, "broker.log"), lambda: clusters.listening(self.broker))
-        return self
-
-    def stop(self):
-        if self.process:
-            process, self.process = self.process, None
-            process.stop()
-
-    def kill(self):
-        if self.process:
-            process, self.process = self.process, None
-            process.kill()
 
 
 def read_all(c, topic):
@@ -111,7 +93,7 @@ def timer_sigkill(ctx):
 @case("timer-java-5.3.3", needs=("java-5.3.3",))
 def timer_java(ctx):
     """The unmodified 5.3.3 client: delay in seconds, in ms, to a time, and recall; received by the same client. How exact: tests/bench/timer.py."""
-    cluster, topic = Alone(ctx, "\n[timer]\nrecall_message = true\n").start(), unique("TimerJava_")
+    cluster, topic = Alone(ctx, "\n[timer]\nrecall_message = true\n"), unique("TimerJava_")
     create_topic(cluster, topic, QUEUES)
     begin = now_ms()
     wishes = {"sec": {"TIMER_DELAY_SEC": "3"}, "ms": {"TIMER_DELAY_MS": "2500"}, "abs": {"TIMER_DELIVER_MS": str(begin + 14000)}, "back": {"TIMER_DELAY_SEC": "10", "RECALL": "true"}}

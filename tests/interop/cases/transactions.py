@@ -23,10 +23,8 @@ class Quick(clusters.Tenon):
         self.first = first
 
     def argv(self):
-        path = os.path.join(self.folder, "quick.toml")
-        with open(path, "w") as f:
-            f.write(f'[txn_check]\nplugin = "tenon.txn.default"\noptions = {{ timeout = "{self.first}s", interval = "1s", max_checks = 1000 }}\n')
-        return super().argv() + ["--config", path]
+        text = f'[txn_check]\nplugin = "tenon.txn.default"\noptions = {{ timeout = "{self.first}s", interval = "1s", max_checks = 1000 }}\n'
+        return super().argv() + clusters.config_option(self.folder, text, "quick.toml")
 
 
 def quick_java(folder, first=1, every=1, **kw):
