@@ -218,25 +218,41 @@ std::int64_t offsets_in(const std::vector<Mark>& runs) {
   return count;
 }
 
-/// Only letters that the account can read are discarded.
+/// Letters that access control withholds stay. One that the broker cannot read is discarded, or it
+/// would stop every resend.
 Result<> discard_runs(const Cluster& cluster,
                       const LetterChange& change,
                       const QueueRange& range,
                       const std::vector<Mark>& runs,
                       Outcome& outcome) {
   std::vector<Mark> seen;
+  std::int64_t unreadable = 0;
   bool stopped = false;
   for (auto run = runs.begin(); run != runs.end() && !stopped; ++run) {
-    Reader reader(cluster,
-                  dead_letter_topic(change.group),
-                  {{range.broker, range.queue, run->begin, run->end}},
-                  {.body = {0, true}});
-    while (!stopped) {
-      TENON_TRY(const auto letter, reader.next());
-      if (!letter) {
+    std::optional<Reader> reader;
+    const auto read_from = [&](std::int64_t offset) {
+      reader.emplace(cluster,
+                     dead_letter_topic(change.group),
+                     std::vector<QueueRange>{{range.broker, range.queue, offset, run->end}},
+                     ReadOptions{.body = {0, true}});
+    };
+    for (read_from(run->begin); !stopped;) {
+      const auto letter = reader->next();
+      std::int64_t offset = 0;
+      if (letter.has_error()) {
+        if (letter.error().response != proto::ResponseCode::kSystemError ||
+            letter.error().remark_kind != proto::RemarkKind::kOther) {
+          return letter.error();
+        }
+        offset = reader->unread().front().begin;
+        read_from(offset + 1);
+        ++unreadable;
+      } else if (letter.value()) {
+        offset = letter.value()->offset;
+      } else {
         break;
       }
-      if (const std::int64_t offset = letter->offset; seen.empty() || seen.back().end != offset) {
+      if (seen.empty() || seen.back().end != offset) {
         seen.push_back({offset, offset});
       }
       stopped = ++seen.back().end != runs.back().end && !cluster.keep_going();
@@ -245,6 +261,10 @@ Result<> discard_runs(const Cluster& cluster,
   TENON_TRY(seen.empty() ? Result<>(ok()) : write_journal(cluster, change, range, seen));
   outcome.messages += offsets_in(seen);
   outcome.more = outcome.more || stopped;
+  if (unreadable > 0) {
+    outcome.warnings.push_back(
+        fmt::format("discarded letters that the broker could not read: {}", unreadable));
+  }
   const std::int64_t left = offsets_in(runs) - offsets_in(seen);
   warn_of_unseen(stopped ? 0 : left, outcome);
   return left == 0 && change.letters.empty()

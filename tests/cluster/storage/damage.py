@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests import harness
 from tests.cluster.access import secured_groups as secured
-from tests.harness import Broker, case, merged, remoting, runner, wait_for
+from tests.harness import Broker, NameServer, case, merged, remoting, runner, tool, wait_for
 from tests.harness.audit import Ledger, audit, log_bytes, segment_path, wait_entry_written
 from tests.harness.findings import wait_ended, wait_found, wait_sound
 from tests.harness.guarded import refused
@@ -400,6 +400,25 @@ def scheduled(ctx):
     wait_repaired(pair.master.start())
     with pair.master.client() as c:
         assert [r.body for r in wait_for("the delivery", lambda: c.read_queue(TOPIC, 0))] == [b"scheduled " * 50]
+
+
+@case("alone/damaged-dead-letter-is-discarded")
+def dead_letter(ctx):
+    namesrv = NameServer(ctx).start()
+    broker = Broker(ctx, namesrv, config=NO_SCRUB)
+    broker.start().create_topic("%DLQ%g", 1)
+    with broker.client() as c:
+        sent = [c.send("%DLQ%g", bytes(10_000), 0) for _ in range(3)]
+    wait_checksums(broker)
+    flip(broker, int(sent[1].ext["msgId"][-16:], 16) + 5000)
+
+    def dlq(verb):
+        return tool("--namesrv", namesrv.address, "dlq", verb, "g", "--all", "--json")
+
+    wait_for("the damage stops a resend", lambda: "is damaged" in dlq("resend").stderr)
+    result = dlq("discard")
+    assert json.loads(succeeds(result))["discarded"] == 2 and "could not read: 1" in result.stderr, result
+    assert json.loads(succeeds(dlq("resend")))["resent"] == 0
 
 
 @case("alone/damaged-pending-messages-stop-no-others")
