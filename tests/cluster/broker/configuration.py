@@ -341,6 +341,8 @@ def conf_refusals(ctx):
         ("listenPort=70000", "out of range"),
         ("aclenable=true", "write aclEnable="),
         ("brokerRole\uff1dSLAVE", "write brokerRole="),
+        ("flushDiskType\uff1aSYNC_FLUSH", "write flushDiskType="),
+        ("brokerClusterName\uff1deast-1", "write brokerClusterName="),
         ("brokerId=0\nbrokerRole=SLAVE", "1 or more"),
         ("regionId=${nowhere}", "${nowhere}"),
         ("regionId=${regionId}", "itself"),
@@ -351,6 +353,18 @@ def conf_refusals(ctx):
     refused(
         folder, "namesrv.conf", "enableControllerInNamesrv=true", "namesrv.conf:1:", "no controller", server="namesrv"
     )
+
+
+@case("files-in-gbk")
+def files_in_gbk(ctx):
+    """A comment does no harm in a broker.conf, but a value changes."""
+    folder, word = ctx.temp("files"), "\u6570\u636e".encode("gbk")
+    for line, noted in ((b"# ", False), (b"regionId=", True)):
+        result = run(
+            "tenon", "config", "check", "broker", write(folder, "broker.conf", b"brokerName=b\n" + line + word)
+        )
+        assert result.returncode == 0 and ("is read as ISO 8859-1" in result.stderr) == noted, result
+    refused(folder, "b.toml", b"# " + word, "b.toml:1:", "save the file as UTF-8")
 
 
 @case("check-agrees-with-start")

@@ -72,8 +72,15 @@ ConfigTree RocketmqFile::convert(std::string_view text,
 }
 
 void RocketmqFile::add_properties(std::string_view content, const std::string& source) {
-  for (Property& property : parse_java_properties(utf8_or_latin1(content))) {
+  const std::string utf8 = utf8_or_latin1(content);
+  const bool latin1 = utf8 != content;
+  for (Property& property : parse_java_properties(utf8)) {
     const std::string name = property.name;
+    if (latin1 && std::ranges::any_of(property.value, [](char c) { return (c & 0x80) != 0; })) {
+      note(fmt::format("{} is not UTF-8, so the value of {} is read as ISO 8859-1",
+                       source,
+                       escape_controls(name)));
+    }
     Entry& entry = entries_[name];
     if (entry.property.line != 0 && entry.property.value != property.value) {
       note(fmt::format("{} is set more than once; {}:{} wins", name, source, property.line));
@@ -339,7 +346,7 @@ void RocketmqFile::copy_own_keys() {
 }
 
 void RocketmqFile::report_unused() {
-  constexpr std::string_view kNameLetters = "abcdefghijklmnopqrstuvwxyz0123456789.";
+  constexpr std::string_view kNameLetters = "abcdefghijklmnopqrstuvwxyz0123456789._-";
   constexpr std::size_t kNameMaxBytes = 80;
   std::vector<std::string> unused;
   for (const auto& [name, entry] : entries_) {
@@ -351,7 +358,7 @@ void RocketmqFile::report_unused() {
         std::string_view(lower).substr(0, lower.find_first_not_of(kNameLetters));
     std::string shown = escape_controls(name);
     for (const std::string& known : known_) {
-      if (ascii_lower(known) == stem && name.find_first_of("_-") == std::string::npos) {
+      if (ascii_lower(known) == stem) {
         // Honouring it might change what the Java server did, and dropping it what was meant.
         refuse(name,
                fmt::format("is ignored by RocketMQ; write {}=VALUE, or remove the line", known));

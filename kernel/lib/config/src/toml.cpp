@@ -152,6 +152,9 @@ Result<toml::table> parse_bounded(std::string_view text, std::string_view name) 
   } catch (const toml::parse_error& error) {
     std::string reason(error.description());
     std::replace(reason.begin(), reason.end(), '\n', ' ');
+    if (reason.find("utf-8") != std::string::npos) {
+      reason += "; save the file as UTF-8";
+    }
     const bool at_the_cut = reason.ends_with("end-of-file");
     if (whole || (!at_the_cut && (dots || error.source().begin.line < line))) {
       return Error{Errc::kInvalid, fmt::format("{}: {}", position(name, error.source()), reason)};
