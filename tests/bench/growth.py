@@ -47,17 +47,17 @@ def measure(kind: str, count: int) -> tuple[float, int]:
         namesrv_address, address = f"127.0.0.1:{namesrv_port}", f"127.0.0.1:{port}"
         namesrv = cluster.Program(cluster.namesrv_argv(folder, namesrv_port), folder, namesrv_address)
         try:
-            broker = cluster.Program(cluster.broker_argv(folder, port, namesrv_address), folder, address)
+            broker = cluster.Program(cluster.broker_argv(folder, port, namesrv_address), folder, address, patience=600)
             try:
                 with remoting.Client(address, timeout=120) as client:
                     for i in range(count):
                         answer = KINDS[kind](client, i)
                         assert answer.code == 0, answer.remark
-                with open(f"/proc/{broker.process.pid}/io") as f:
+                with open(f"/proc/{broker.pid}/io") as f:
                     written = int(dict(line.split(": ") for line in f)["wchar"])
             finally:
                 before = os.times()
-                broker.process.stop(600)
+                broker.stop()
                 after = os.times()
         finally:
             namesrv.stop()
