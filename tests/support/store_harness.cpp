@@ -57,7 +57,8 @@ struct FakeServices {
   }
   static std::uint64_t mono_ns(void* ctx) noexcept {
     return of(ctx).mono_ahead_ns.load() +
-           static_cast<std::uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
+           static_cast<std::uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count()) /
+               of(ctx).mono_slowdown;
   }
   static const tenon_node* config_root(void* ctx) noexcept {
     return static_cast<const tenon_node*>(ctx);

@@ -62,6 +62,7 @@ class FakeHost {
   /// A fixed time, moved by the test; without it the machine's clock.
   std::atomic<std::int64_t> fixed_wall_ms{0};
   std::atomic<std::uint64_t> mono_ahead_ns{0};  ///< added to the steady clock
+  std::uint64_t mono_slowdown = 1;              ///< The steady clock is divided by it.
   bool record_arrivals = true;
   /// Fills filter bit maps; without it nothing is known (all bits set).
   std::function<void(const tenon_arrival&, std::uint8_t*, std::size_t)> index_bits{};

@@ -62,6 +62,7 @@ struct WatchedDisk {
 struct FastLog {
   explicit FastLog(std::uint64_t free_bytes = 1ull << 40)
       : disk(free_bytes) {
+    host.mono_slowdown = 100;  // The log must count as fast on a slow machine too.
     host.set("commitlog_file", static_cast<std::int64_t>(kLogFileBytes));
     host.set("flush_interval", 60'000);
     host.set("queue_flush_interval", 60'000);  // the first manifest syncs the log too
