@@ -77,12 +77,12 @@ void write_like(JsonWriter& w, JsonNode node, JsonNode model) {
   constexpr std::array<std::string_view, 2> kPolicyTypes{"EXPONENTIAL", "CUSTOMIZED"};
   const auto type = model.is_string() ? enum_ordinal(node, kPolicyTypes) : std::nullopt;
   const auto flag = model.is_bool() ? node.boolean() : std::nullopt;
-  const auto whole = model.is_number() ? node.integer() : std::nullopt;
+  const auto whole = node.integer();
   if (type) {
     w.value(kPolicyTypes[*type]);
   } else if (flag) {
     w.value(*flag);
-  } else if (whole && node.number() == static_cast<double>(*whole)) {
+  } else if (model.is_number() && whole && node.number() == static_cast<double>(*whole)) {
     w.value(*whole);
   } else if (node.is_object() && model.is_object()) {
     w.begin_object();
