@@ -11,6 +11,7 @@ import os
 import signal
 import tempfile
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -270,6 +271,20 @@ class Tenon(RemotingSite):
             {clusters.KEEP_ALL}""")
         argv = [self.args.bin / "tenon-broker", "--config", config]
         self.pids[node] = self.spawn(config.stem, argv, self.addresses[node])
+
+    def restart(self) -> None:
+        """A broker takes sends a moment before it serves its metrics."""
+
+        def serves_metrics() -> bool:
+            try:
+                return bool(self.scrape())
+            except urllib.error.HTTPError as error:
+                if error.code != 503:
+                    raise
+                return False
+
+        super().restart()
+        clusters.wait_for("the broker serves its metrics", serves_metrics)
 
 
 class Java(RemotingSite):
