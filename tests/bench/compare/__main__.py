@@ -117,7 +117,7 @@ def main() -> None:
     results = load(args.report) if args.report else compare(args, failures)
     if not results.tables:
         raise Failure("nothing was measured")
-    summary, details = report.summary(results), report.details(results)
+    summary, details = report.summary(results, with_bytes=not (args.details or args.publish)), report.details(results)
     print(f"{summary}\n{details}" if args.details or not summary else summary)
     failures += limits.exceeded(results)
     if args.publish:

@@ -47,10 +47,15 @@ def times(results: Results, entrant: Entrant, name: str, peer_name: str) -> str:
 
 
 def summary_row(results: Results, entrant: Entrant, name: str) -> dict[str, str]:
-    kafka = results.peer("kafka", entrant.table, name)
     return names(results, entrant, name) | {
         "Times Kafka's rate": times(results, entrant, name, "kafka"),
         "Times RocketMQ's": times(results, entrant, name, "rocketmq"),
+    }
+
+
+def bytes_cells(results: Results, entrant: Entrant, name: str) -> dict[str, str]:
+    kafka = results.peer("kafka", entrant.table, name)
+    return {
         "Bytes a message": digits(results.per_message(entrant, name, "log_bytes")),
         "Kafka's bytes": digits(results.per_message(kafka, name, "log_bytes")) if kafka else "",
     }
@@ -77,10 +82,10 @@ def detail_row(results: Results, entrant: Entrant, name: str) -> dict[str, str]:
     }
 
 
-def summary(results: Results) -> str:
-    """Tenon against the others: a row for each of its set-ups and lines."""
+def summary(results: Results, with_bytes: bool) -> str:
+    """Tenon against the others: a row for each of its set-ups and lines. The details have the bytes too."""
     rows = [
-        summary_row(results, entrant, name)
+        summary_row(results, entrant, name) | (bytes_cells(results, entrant, name) if with_bytes else {})
         for entrant, name in sorted(
             results.cells(), key=lambda cell: ["alone", "threefold", "raft"].index(cell[0].setup)
         )
