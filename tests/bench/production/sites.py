@@ -11,7 +11,6 @@ import os
 import signal
 import tempfile
 import time
-import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -19,7 +18,7 @@ from pathlib import Path
 
 from tests.bench.common import Failure, clusters, run, say
 from tests.bench.compare import kafka
-from tests.harness import done, remoting
+from tests.harness import done, remoting, web
 from tests.harness.remoting import MAX_OFFSET, UPDATE_GROUPS, UPDATE_TOPICS
 
 from . import costs
@@ -274,17 +273,9 @@ class Tenon(RemotingSite):
 
     def restart(self) -> None:
         """A broker takes sends a moment before it serves its metrics."""
-
-        def serves_metrics() -> bool:
-            try:
-                return bool(self.scrape())
-            except urllib.error.HTTPError as error:
-                if error.code != 503:
-                    raise
-                return False
-
         super().restart()
-        clusters.wait_for("the broker serves its metrics", serves_metrics)
+        address = f"127.0.0.1:{self.metrics_port}"
+        clusters.wait_for("the broker is ready", lambda: web.fetch(address, "/readyz").status == 200)
 
 
 class Java(RemotingSite):
