@@ -66,7 +66,7 @@ def catch_up(site: RemotingSite, subscriptions: list[dict]) -> list[dict]:
     responses = site.call_all(MAX_OFFSET, asked)
     ends = {(q["topic"], q["queueId"]): int(response.ext["offset"]) for q, response in zip(asked, responses)}
     pulls = [pull_fields(q, ends[q["topic"], q["queueId"]], COMMIT | SUSPEND) for q in queues_of(subscriptions)]
-    # RocketMQ can lose an offset if a subscription's first commits come at once, so its queues take turns.
+    # RocketMQ seems to lose offsets if a subscription's first commits come at once, so its queues take turns.
     in_turns = sorted(pulls, key=lambda pull: pull["queueId"])
     site.call_all(PULL, ({**pull, "queueOffset": pull["queueOffset"] - 1} for pull in in_turns))
     return pulls
