@@ -21,6 +21,7 @@
 #include <openssl/provider.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
+#include <openssl/x509v3.h>
 
 namespace tenon::tls {
 namespace {
@@ -194,6 +195,11 @@ Result<std::vector<CertificatePtr>> read_certificates(std::string_view what,
   }
   if (all.empty()) {
     return bad_file(what, file, "holds no certificate in PEM format");
+  }
+  // OpenSSL decodes the extensions of a certificate at their first use, and orders that in a way
+  // that ThreadSanitizer cannot see. This call decodes them before threads share the certificate.
+  for (const CertificatePtr& one : all) {
+    X509_check_purpose(one.get(), -1, 0);
   }
   ERR_clear_error();
   return all;
