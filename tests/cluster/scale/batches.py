@@ -7,7 +7,7 @@ import zlib
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, cluster, done, grpc_site, guarded, packed, remoting, wait_for
+from tests.harness import case, cluster, done, grpc_site, guarded, packed, remoting, sanitizers, wait_for
 from tests.harness.archive_site import set_topic
 from tests.harness.grpc_site import metric
 from tests.harness.pop_client import Consumer, put_group
@@ -46,6 +46,7 @@ def pull(c, offset, **fields):
 
 
 @case("many-queues")
+@sanitizers.without_tsan  # a turn of 200 queues takes it longer than the 5 s for which the cache waits for a reader
 def many_queues(ctx):
     """The queues take turns, and each batch needs 10 pulls of 32."""
     count = 10 * 32
