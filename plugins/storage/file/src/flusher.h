@@ -47,6 +47,8 @@ class Flusher {
   tenon_status flush_now(std::uint64_t upto, std::uint32_t timeout_ms, tenon_error* err);
   /// A failure stops the store or is tried again; CommitLog::durable() tells how far it came.
   void sync_log(std::uint64_t target) TENON_EXCLUDES(sync_mutex_, dispatch_role);
+  /// Writes the entries of the records before log_min, and syncs the queues that have no later ones.
+  [[nodiscard]] bool flush_expiring_queues(std::uint64_t log_min);
   /// Of queues that are on the disk. The caller has a Visit, unless no thread runs.
   void save_manifest() TENON_EXCLUDES(dispatch_role) { save_manifest(draft_manifest()); }
 

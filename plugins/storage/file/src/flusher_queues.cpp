@@ -147,6 +147,21 @@ bool Flusher::flush_queues() {
   return keeper_.commit_origins() && whole && status_.failure() == TENON_OK;
 }
 
+bool Flusher::flush_expiring_queues(std::uint64_t log_min) {
+  const QueueTable::Visit visit(queues_);
+  bool whole = queues_.write_before(log_min);
+  for (const QueueType type : {QueueType::kSimple, QueueType::kBatch}) {
+    std::vector<QueueFiles*> dirty;
+    queues_.for_each([&](ConsumeQueue& queue) {
+      if (queue.type() == type && queue.max_phys() <= log_min && !queue.files().is_synced()) {
+        dirty.push_back(&queue.files());
+      }
+    });
+    whole = sync_queues(queues_folder(options_.root, type), dirty) && whole;
+  }
+  return whole && status_.failure() == TENON_OK;
+}
+
 void Flusher::run_queues() {
   store::prepare_thread("store-queues");
   wake_up_gently();

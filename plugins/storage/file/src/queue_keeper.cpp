@@ -47,7 +47,11 @@ Result<> QueueKeeper::apply_origin(ConsumeQueue& queue, bool sound) {
     return ok();
   }
   if (queue.max_phys() <= origin->phys) {
-    return restart_queue(queue, origin->offset);
+    // Expiry and a cut can leave a queue with one empty file, whose name is newer than the origin.
+    const bool has_gone_on = queue.max_phys() == 0 && !queue.files().empty() &&
+                             origin->phys < log_.files().first_base() && origin->offset > 0 &&
+                             origin->offset < queue.max_offset();
+    return has_gone_on ? ok() : restart_queue(queue, origin->offset);
   }
   const std::scoped_lock lock(trim_mutex_);
   return sound ? queue.correct_min(origin->phys) : ok();

@@ -21,6 +21,7 @@ class QueueKeeper {
       : host_(parts.host),
         options_(parts.options),
         status_(parts.status),
+        log_(parts.log),
         queues_(parts.queues),
         origins_(parts.origins) {}
 
@@ -51,6 +52,7 @@ class QueueKeeper {
   const store::HostServices host_;
   const Options& options_;
   const StoreStatus& status_;
+  CommitLog& log_;
   QueueTable& queues_;
   OriginJournal& origins_;
 

@@ -168,6 +168,7 @@ class Store {
   bool has_expired(const MappedFile& segment, const tenon_retention& p);
   void delete_log_files(const tenon_retention& p, bool force, tenon_retention_result& result);
   bool save_offsets(std::uint64_t log_min);
+  void record_expired_queues(std::uint64_t log_min);
   void trim_queue(ConsumeQueue& queue);
   void trim_wiped_queues();
   void set_disk_full(const tenon_retention& p, std::uint32_t use);

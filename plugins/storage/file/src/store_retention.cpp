@@ -105,8 +105,17 @@ bool Store::has_expired(const MappedFile& segment, const tenon_retention& p) {
 }
 
 /// Stores what no recovery could take from a log that begins there, so that no offset is given twice.
-/// The end of a queue that expires as a whole becomes its origin, which outlives a rebuild.
 bool Store::save_offsets(std::uint64_t log_min) {
+  if (flusher_.flush_expiring_queues(log_min)) {
+    return true;
+  }
+  record_expired_queues(log_min);  // A full disk may still take these few bytes.
+  return false;
+}
+
+/// The end of a queue that has expired as a whole becomes its origin, which outlives a rebuild.
+/// Trap: the origin hides the queue's records, also in a segment that outlasts its deletion.
+void Store::record_expired_queues(std::uint64_t log_min) {
   const std::scoped_lock lock(origins_mutex_);
   const QueueTable::Visit visit(queues_);
   const auto lacks_origin = [&](const ConsumeQueue& queue) {
@@ -123,8 +132,7 @@ bool Store::save_offsets(std::uint64_t log_min) {
       }
     }
   });
-  const bool has_origins = keeper_.commit_origins();
-  return queues_.write_before(log_min) && has_origins;
+  keeper_.commit_origins();
 }
 
 /// Only the log knows whether wiped entries at the new minimum have expired. So the minimum stays
@@ -286,7 +294,7 @@ tenon_status Store::retention(const tenon_retention* p,
     // Trap: a file of the log that a power cut brings back needs the deletions behind it.
     if (log_.sync_folders()) {
       origins_.remove_expired(log_.min());
-      keeper_.commit_origins();
+      record_expired_queues(log_.files().first_base());
     }
     dispatcher_.publish(TENON_CHANGED_MIN_PHYS);
     use = measure_disks(options_);

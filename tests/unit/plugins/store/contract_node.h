@@ -166,13 +166,15 @@ struct Node {
     return listed;
   }
   /// Deletes all files of the log but the last.
-  void expire() {
+  void expire() { REQUIRE(try_to_expire() > 0); }
+  /// @return how many files it has deleted
+  std::uint32_t try_to_expire() {
     settle();
     const tenon_retention p{sizeof p, TENON_RETENTION_MANUAL, INT64_MAX / 2, 1, 1000, 0, 0, 0};
     tenon_retention_result r{};
     r.size = sizeof r;
     REQUIRE(call(&tenon_storage::retention, &p, &r, nullptr) == TENON_OK);
-    REQUIRE(r.files > 0);
+    return r.files;
   }
   std::string bytes(std::uint64_t from, std::uint64_t to) {
     std::string all;

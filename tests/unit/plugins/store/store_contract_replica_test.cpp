@@ -1,5 +1,7 @@
 // What tenon/abi/storage.h promises to a replica: deletions, seeds and copied logs.
 #include "../../../../plugins/storage/file/src/io.h"
+#include "../../../support/fault_disk.h"
+#include "../../../support/seed.h"
 #include "../../../support/wait_until.h"
 #include "contract_node.h"
 
@@ -329,6 +331,63 @@ TEST_SUITE("store/contract/replica") {
     n.root = std::move(image);
     n.open();
     CHECK(n.range("Idle") == Range{9, 9});
+  }
+
+  TEST_CASE("a segment that outlasts its deletion is served whole") {
+    FaultDisk disk;
+    Node n(kFileStore);
+    const Positions idle = n.put(5, "Idle");
+    const Positions busy = n.put(kPerFile);
+    disk.fail(FaultDisk::Call::kUnlink, EIO, "commitlog/");
+    REQUIRE(n.try_to_expire() == 0);
+    REQUIRE(disk.failures() == 1);
+    n.reopen(Reopen::kCrash);
+    n.always([&] {
+      CHECK(n.served("Idle") == idle);
+      CHECK(n.served() == busy);
+    });
+  }
+
+  TEST_CASE("a power cut before an expired queue has its origin gives no offset twice") {
+    std::mt19937 random(seed_of_run());
+    for (int round = 0; round < 10; ++round) {
+      FaultDisk disk;
+      Node n(kFileStore);
+      n.put(5, "Idle");
+      n.reopen(Reopen::kStop);
+      disk.assume_synced(n.root->path());
+      n.put(4, "Idle");
+      n.put(kPerFile);
+      n.flush();
+      disk.fail(FaultDisk::Call::kOpen, EMFILE, "queue_origins");
+      n.expire();
+      auto image = std::make_unique<TempFolder>();
+      disk.power_cut(n.root->path(), image->path(), random);
+      disk.heal();
+      n.close(Reopen::kStop);
+      n.root = std::move(image);
+      n.open();
+      CHECK(n.range("Idle") == Range{9, 9});
+    }
+  }
+
+  TEST_CASE("a cut that empties a queue's only file does not go back to an earlier expiry") {
+    Node n(kFileStore);
+    n.put(3, "Idle");
+    n.put(kPerFile);
+    n.expire();
+    n.put(7, "Idle");  // These fill the queue's first file.
+    n.put(kPerFile);
+    const Positions cut = n.put(1, "Idle");
+    n.reopen(Reopen::kStop);
+    n.expire();
+    REQUIRE(n.call(&tenon_storage::truncate, cut[0], 1u, nullptr) == TENON_OK);
+    for (const Reopen how : {Reopen::kCrash, Reopen::kStop}) {
+      CHECK(n.range("Idle") == Range{10, 10});
+      n.reopen(how);
+    }
+    n.put(1, "Idle");
+    CHECK(n.last_offset == 10);
   }
 
   TEST_CASE("an expired queue that RocketMQ has deleted does not come back from the manifest") {
