@@ -206,7 +206,7 @@ def missed_then_id_0(ctx):
 
 
 @case("log-without-tables-then-given-id-0")
-def id_0_without_tables(ctx):
+def id_0_without_tables(ctx, removed=()):
     """The log alone tells of a deleted lite topic, a new topic and its compressed batch."""
     pair = Pair(ctx, "async", LITE).join()
     master, replica = lite.put_parent(pair.master), pair.slave
@@ -225,8 +225,17 @@ def id_0_without_tables(ctx):
         assert packed.send(c, c.send_header("Packed", 0, batch=True), batch([b"x" * 99] * 2), "lz4").code == 0
     wait_for("the replica has the log", lambda: replica.end() == master.end())
     master.kill()
+    replica.kill()
+    for name in removed:
+        Path(replica.store, name).unlink()
     lite.Subscriber(start_with_id_0(replica), ["a"]).gets(4, 5, 6, 7)
     assert replica.topics()["Packed"]["attributesInForce"] == {"batch.compression": "true"}
+
+
+@case("log-without-tables-or-role-then-given-id-0")
+def id_0_without_role(ctx):
+    """The same if the operator also deletes the stored role, to return to the configured id."""
+    id_0_without_tables(ctx, ("config/role.json", "config/role.json.bak", "role.mark"))
 
 
 @case("tables-are-a-gibibyte-behind", full=True)

@@ -110,6 +110,11 @@ Result<Strategy> decode_strategy(std::string_view line) {
   return out;
 }
 
+bool followed_a_master(const BrokerConfig& config) {
+  const auto label = read_label(label_path(config));
+  return label && label.value().value_or(Strategy{}).follows == Strategy::Follows::kMaster;
+}
+
 Result<> StoreLabel::check(host::PluginRegistry& registry, const PluginSlots& slots) {
   TENON_TRY(const host::PluginInfo storage, registry.describe(slots.storage.plugin));
   running_.storage = storage.id;

@@ -31,6 +31,8 @@ struct Strategy {
 std::string encode(const Strategy& strategy);
 /// @return kCorrupt; kIncompatible for a later version
 Result<Strategy> decode_strategy(std::string_view line);
+/// Whether the label says that the store was last that of a replica in a pair.
+bool followed_a_master(const BrokerConfig& config);
 
 /// Thread: that of the start; note() and release() on any that may block.
 class StoreLabel {

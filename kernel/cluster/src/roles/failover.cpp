@@ -1,5 +1,6 @@
 #include "roles/failover.h"
 
+#include "role/store_label.h"
 #include "roles/lost_tail.h"
 #include "state/packed_topics.h"
 
@@ -63,6 +64,8 @@ Error promotion_refused(std::string_view why) {
 
 Result<> Failover::prepare() {
   TENON_TRY(stored_, load_role(d_.config.store_root, d_.config.id, &promoted_by_config_));
+  // A replica whose stored role is gone may still have tables that are older than its log.
+  promoted_by_config_ |= stored_.id == 0 && stored_.replica_id == 0 && followed_a_master(d_.config);
   TENON_TRY(promoted_by_config_ ? ok() : save());  // a promotion is stored once it is complete
   if (stored_.id != d_.config.id) {
     log_info("broker",
