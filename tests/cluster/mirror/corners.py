@@ -13,7 +13,7 @@ from tests.cluster.mirror.moving import LEVELS, RETRIES, wait_committed
 from tests.harness import case, remoting, wait_for
 from tests.harness.mirrored import ACCOUNT, PlayedSource, Site, mirror_of, two_sites
 from tests.harness.pair import fails
-from tests.harness.pop_client import texts
+from tests.harness.pop_client import put_group, texts
 from tests.harness.remoting import CLUSTER_INFO, UPDATE_GROUPS, UPDATE_TOPICS
 from tests.harness.web import fail
 
@@ -162,6 +162,23 @@ def retries_of_a_later_wave(ctx):
     wait_for("it could end", lambda: copy.tool(*end, "--dry-run").returncode == 0)
     fail_one("U", 2)
     fails(copy.tool(*end), "its retries of topic U are not copied")
+
+
+@case("retry-of-a-group-that-stays")
+def retry_of_a_group_that_stays(ctx):
+    """It does not hold up the consumer group that moves. A message that waits behind it does."""
+    source, copy = two_sites(ctx, LEVELS)
+    with_reader(source, "T", 1, 1)
+    with_reader(source, "U", 1, 1)
+    put_group(source.master, "Stays")
+    with source.master.client() as c:
+        fail(c, "Stays", source.send("U", "failed"), 2)
+    source.commit("G", "U", 2)
+    copy.mirror("start", "--topics", "T", "--groups", "G")
+    assert "G also reads topic U" in copy.mirror("promote", "--dry-run")
+    source.send("U", "delayed", DELAY=2)
+    source.master.wait_dispatched()
+    fails(copy.tool("mirror", "promote"), "messages for consumer group G wait for topic U")
 
 
 @case("waiting-for-a-skipped-topic")

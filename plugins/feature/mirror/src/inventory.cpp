@@ -6,7 +6,6 @@
 #include "tenon/base/text.h"
 #include "tenon/ops/drain.h"
 #include "tenon/ops/status.h"
-#include "tenon/ops/waiting.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
@@ -44,8 +43,8 @@ std::string late_retries(std::string_view group, std::string_view topic) {
       topic);
 }
 
-ops::WaitingQuery first_waiting(const std::string& topic) {
-  return {.topic = topic, .limit = 1, .body = {.max_bytes = 0}};
+ops::WaitingQuery first_waiting(const std::string& topic, std::size_t limit = 1) {
+  return {.topic = topic, .limit = limit, .body = {.max_bytes = 0}};
 }
 
 }  // namespace
@@ -217,11 +216,28 @@ ops::Result<> Inventory::count_unselected(const std::string& group, const std::s
                   remedy));
 }
 
+/// A retry of an unselected topic rightly stays at the source if its consumer group does.
+/// @return false also if there are too many to tell
+bool Inventory::only_others_wait(const std::string& topic, const ops::WaitingList& first) {
+  const auto all_stay = [this](const ops::WaitingList& list) {
+    return list.withheld == 0 && std::ranges::all_of(list.messages, [this](const auto& waiting) {
+             return !waiting.group.empty() && !effect_.groups.contains(waiting.group);
+           });
+  };
+  if (effect_.topics.contains(topic) || proto::holds_failed_messages(topic) || !all_stay(first)) {
+    return false;
+  }
+  const auto list = ops::list_waiting(cluster_, first_waiting(topic, 100));
+  return list && !list.value().more && all_stay(list.value());
+}
+
 /// @param sentence  enters Effect::missing if delayed or scheduled messages are bound for the topic.
 ops::Result<> Inventory::count_waiting(const std::string& topic, std::string sentence) {
   const auto list = ops::list_waiting(cluster_, first_waiting(topic));
   if (list && (!list.value().messages.empty() || list.value().withheld > 0)) {
-    effect_.missing.insert(std::move(sentence));
+    if (!only_others_wait(topic, list.value())) {
+      effect_.missing.insert(std::move(sentence));
+    }
   } else if (list ? list.value().more
                   : list.error().code == Errc::kUnsupported || list.error().code == Errc::kDenied) {
     effect_.notes.push_back("the source does not tell whether messages wait for topic " + topic);

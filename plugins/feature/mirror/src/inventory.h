@@ -8,6 +8,7 @@
 #include "waiting.h"
 
 #include "tenon/ops/backlog.h"
+#include "tenon/ops/waiting.h"
 
 #include <functional>
 #include <map>
@@ -64,6 +65,7 @@ class Inventory final : private ops::Transport {
   void count_expired(const std::string& name, const Topic& topic, const std::string& group);
   ops::Result<Backlogs> backlog_of(const std::string& topic);
   ops::Result<> count_unselected(const std::string& group, const std::string& topic);
+  bool only_others_wait(const std::string& topic, const ops::WaitingList& first);
   ops::Result<> count_waiting(const std::string& topic, std::string sentence);
   ops::Result<> count_skipped(const std::string& name, const Topic& topic);
   ops::Result<> count_unselected_groups(const std::string& topic, const proto::Command& readers);
