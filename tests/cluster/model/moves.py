@@ -21,7 +21,6 @@ CONFIG = {"send": {"message_delay_level": "0s 30m"}, "timer": {"recall_message":
 SHORT_LOG = merged(EXPIRING, {"retention": {"waiting_reserved_hours": 0}})
 # The long waits end when the standby's clock is set ahead, after the source is switched off.
 KINDS = ({}, {}, {"DELAY": 1}, {"DELAY": 2}, {"TIMER_DELAY_MS": 200}, {"TIMER_DELAY_SEC": 1800})
-ATTEMPTS = 8
 
 
 class Move:
@@ -159,6 +158,8 @@ class Move:
             self.old.grant(f"Topic:{topic}")
         for topic in sorted({*re.findall(r"has deleted \d+ messages? of topic (\S+)", refusal)}):
             self.order("restart", topic)
+        for group in re.findall(r"group (\w+) has moved before", refusal):
+            self.consume(group, self.old, [f"%RETRY%{group}"])
         for group, how, topic in re.findall(r"group (\w+) [^;]*?(to read in|wait for) topic (\w+)", refusal):
             if verb == "promote" and topic not in self.ended and (self.widens or how == "wait for"):
                 self.select({group, topic} - self.selected)
@@ -166,7 +167,9 @@ class Move:
                 self.consume(group, self.old, [topic])
 
     def order(self, *args):
-        for _ in range(ATTEMPTS):
+        """It may take time to heed a refusal: a popped message comes again only when its lease has ended."""
+
+        def is_accepted():
             self.old.master.wait_dispatched()
             done = self.new.tool("mirror", *args)
             self.steps.append(f"{' '.join(args)}: {done.returncode} {done.stderr.strip()}")
@@ -174,9 +177,11 @@ class Move:
                 status = self.new.status()
                 rows = status["topics"] + status["groups"]
                 self.promoted |= {row["name"] for row in rows if row["state"] in ("collecting", "promoted")}
-                return
+                return True
             self.heed(args[0], done.stderr)
-        raise AssertionError("a command is still refused")
+            return False
+
+        wait_for("the command is accepted", is_accepted, every=0.2)
 
     def wave(self, names):
         self.work()
