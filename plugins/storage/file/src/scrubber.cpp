@@ -16,6 +16,7 @@ constexpr std::uint64_t kNsPerMs = 1'000'000;
 constexpr std::uint64_t kScrubStepBytes = 1u << 20;
 constexpr std::int64_t kFirstPassMs = 60'000;  ///< a start has enough to read
 constexpr std::uint64_t kSuspicionNs = 60'000 * kNsPerMs;
+constexpr std::uint64_t kLateReportNs = 5000 * kNsPerMs;
 constexpr std::uint64_t kRushAgainNs = 600'000 * kNsPerMs;
 constexpr std::uint64_t kSealAtStopBytes = 4ull << 30;
 }  // namespace
@@ -53,26 +54,35 @@ void Scrubber::seal_rest() {
 
 void Scrubber::suspect(std::uint64_t phys) {
   const std::uint64_t now_ns = host_.mono_ns();
-  if (suspected_until_ns_.exchange(now_ns + kSuspicionNs) <= now_ns) {
+  const std::uint64_t base = log_.files().base_of(phys);
+  std::unique_lock lock(mutex_);
+  // The reader may have taken its entry before the mend. If the damage is real, it comes again.
+  const bool may_be_late = now_ns < late_until_ns_;
+  std::erase_if(suspected_ns_, [&](const auto& one) { return one.second + kRushAgainNs < now_ns; });
+  if (may_be_late || suspected_ns_.emplace(base, now_ns).second) {
+    urgent_.insert(base);
+    waker_.wake();
+  }
+  if (!may_be_late && suspected_until_ns_.exchange(now_ns + kSuspicionNs) <= now_ns) {
+    lock.unlock();
     host_.log(
         LogLevel::kError,
         "a consume queue entry or its record is damaged, and its consumers wait; if it is not "
         "rebuilt or repaired, stop the broker and run tenon store repair near_phys={}",
         phys);
   }
+}
+
+void Scrubber::end_suspicion() {
   const std::scoped_lock lock(mutex_);
-  std::erase_if(suspected_ns_, [&](const auto& one) { return now_ns - one.second > kRushAgainNs; });
-  if (const std::uint64_t base = log_.files().base_of(phys);
-      suspected_ns_.emplace(base, now_ns).second) {
-    urgent_.insert(base);
-    waker_.wake();
-  }
+  suspected_until_ns_ = 0;
+  suspected_ns_.clear();
+  late_until_ns_ = host_.mono_ns() + kLateReportNs;
 }
 
 void Scrubber::revisit(std::uint64_t phys) {
-  suspected_until_ns_ = 0;
+  end_suspicion();
   const std::scoped_lock lock(mutex_);
-  suspected_ns_.clear();
   urgent_.insert(log_.files().base_of(phys));
   waker_.wake();
 }
@@ -278,9 +288,7 @@ std::uint64_t Scrubber::scrub_frame(SegmentReader& reader,
   if (length > 0 && pos + length <= limit) {
     if (const auto m = sound_record(reader.at(pos, length), pos, options_.check_crc)) {
       if (has_sound_blocks(pos + length) && hooks_.check_record(m.value())) {
-        suspected_until_ns_ = 0;
-        const std::scoped_lock lock(mutex_);
-        suspected_ns_.clear();
+        end_suspicion();
       }
       return pos + length;
     }

@@ -63,6 +63,7 @@ class Scrubber {
   std::uint64_t passes() const noexcept { return passes_.load(); }
 
  private:
+  void end_suspicion();
   void run();
   void seal_round();
   bool seal(std::uint64_t end);
@@ -103,6 +104,7 @@ class Scrubber {
   bool rushes_ = false;                                    ///< by mutex_
   std::set<std::uint64_t> urgent_{};                       ///< segments; by mutex_
   std::map<std::uint64_t, std::uint64_t> suspected_ns_{};  ///< when each was last; by mutex_
+  std::uint64_t late_until_ns_ = 0;  ///< Until then suspect() raises no alarm; by mutex_.
   std::atomic<std::uint64_t> suspected_until_ns_{0};
   std::atomic<std::uint64_t> scrubbed_bytes_{0};
   std::atomic<std::uint64_t> passes_{0};

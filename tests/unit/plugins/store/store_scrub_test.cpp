@@ -317,6 +317,21 @@ TEST_SUITE("store_file/scrub") {
     }
   }
 
+  TEST_CASE("a reader that still has the entry from before its rebuild raises no alarm") {
+    Aged s;
+    s.host.mono_slowdown = 100;
+    s.open();
+    Aged::flip(s.file("consumequeue/TopicTest/1", 0), 3 * 20 + 7, 0);
+    s.check_whole();
+    // The scrubber has counted these bytes only once it is done with the rebuild.
+    REQUIRE(wait_until([&] { return s.stat("storeScrubbedBytes") >= 8192; }));
+    REQUIRE(s.store->fetch(Aged::phys(10) + 1, Aged::kBytes).empty());
+    CHECK(s.stat("storeDamagedQueue") == 0);
+    s.host.mono_ahead_ns += 10'000'000'000;
+    REQUIRE(s.store->fetch(Aged::phys(10) + 1, Aged::kBytes).empty());
+    CHECK(s.stat("storeDamagedQueue") == 1);
+  }
+
   TEST_CASE("a reader never sees half of a rebuilt entry") {
     Aged s;
     s.open_scrubbing();
