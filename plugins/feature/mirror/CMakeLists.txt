@@ -9,6 +9,7 @@ tenon_library(feature_mirror LAYER 5
   SOURCES
     src/catalog.cpp
     src/copier.cpp
+    src/copier_rewind.cpp
     src/inventory.cpp
     src/local.cpp
     src/mirror.cpp

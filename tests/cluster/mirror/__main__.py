@@ -12,6 +12,7 @@ from tests.cluster.mirror import (  # noqa: F401
     inventory,
     moving,
     progress,
+    rewinding,
     topics,
     watching,
 )

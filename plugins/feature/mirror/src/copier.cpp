@@ -20,7 +20,6 @@ constexpr std::size_t kReadBytes = std::size_t{256} << 10;  // Brokers limit a r
 constexpr std::size_t kInFlightBytes = std::size_t{8} << 20;
 constexpr std::uint64_t kMillisecondNs = 1'000'000;
 constexpr std::uint64_t kQuickPollNs = 100 * kMillisecondNs;
-constexpr std::int64_t kRewindMarginMs = 10'000;  // The clocks of the source's nodes may differ.
 /// A source that has just failed over may show a short queue for a moment.
 constexpr int kShorterIntervals = 3;
 
@@ -185,7 +184,7 @@ void Copier::issue_reads() {
     queue.wants_read = false;
     ticket.sent_ns = local_.broker().mono_ns();
     const bool overlaps = queue.last.offset >= 0 && !queue.fetches;
-    const bool rewinds = queue.rewinds;
+    const bool rewinds = queue.rewind.has_value();
     proto::Command request =
         pull_request(at->name,
                      at->id,
@@ -193,9 +192,7 @@ void Copier::issue_reads() {
                      kReadMessages,
                      at->waits || queue.source_end <= queue.next ? -1 : queue.next);
     if (rewinds) {
-      request = {.code = proto::RequestCode::kSearchOffsetByTimestamp};
-      request.set("topic", at->name).set("queueId", at->id);
-      request.set("timestamp", std::max<std::int64_t>(queue.last.source_ms - kRewindMarginMs, 0));
+      request = pull_request(at->name, at->id, queue.rewind->mark.offset, 1);
     }
     const std::size_t bytes = expected_bytes(queue);
     bytes_in_flight_ += bytes;
@@ -204,7 +201,7 @@ void Copier::issue_reads() {
       if (const auto place = find(ticket)) {
         place->queue.reading = false;
         const Result<> done = !is_copied(place->topic) ? Error{Errc::kCancelled, {}}
-                              : rewinds                ? rewound(*place, response)
+                              : rewinds                ? rewound(*place, std::move(response))
                                         : read(*place, ticket, overlaps, std::move(response));
         if (!done) {
           fail(*place, done.error());
@@ -226,7 +223,7 @@ Result<> Copier::read(const Place& at,
   TENON_TRY(auto command, std::move(response));
   TENON_TRY(Pulled pulled, Pulled::from(std::move(command)));
   if (pulled.max_offset < queue.next) {
-    return shorter(at, pulled.max_offset);
+    return shorter(at, pulled);
   }
   queue.shorter_since_ns = 0;
   queue.source_begin = pulled.min_offset;
@@ -272,6 +269,7 @@ Result<> Copier::compare(const Place& at, const Pulled& pulled) {
   if (theirs != pulled.messages.end()) {
     if (sum_of(*theirs) != last.sum) {
       return differ(at,
+                    pulled,
                     fmt::format("the source's queue {} differs at offset {}", at.id, last.offset));
     }
     last.source_ms = std::clamp<std::int64_t>(theirs->store_ms, 0, kOffsetMax);
@@ -285,7 +283,7 @@ Result<> Copier::compare(const Place& at, const Pulled& pulled) {
   return ok();
 }
 
-Result<> Copier::shorter(const Place& at, std::int64_t source_end) {
+Result<> Copier::shorter(const Place& at, const Pulled& pulled) {
   Queue& queue = at.queue;
   const std::uint64_t now_ns = local_.broker().mono_ns();
   // A killed master returns as a replica, and shows its newest messages only after an election.
@@ -294,46 +292,26 @@ Result<> Copier::shorter(const Place& at, std::int64_t source_end) {
   }
   std::string reason = fmt::format("queue {} ends at offset {} at the source, and {} was reached",
                                    at.id,
-                                   source_end,
+                                   pulled.max_offset,
                                    queue.next);
   if (std::chrono::nanoseconds(now_ns - queue.shorter_since_ns) <
       kShorterIntervals * source_.options().interval) {
     return Error{Errc::kStale, std::move(reason)};
   }
-  return differ(at, std::move(reason));
+  return differ(at, pulled, std::move(reason));
 }
 
-Result<> Copier::differ(const Place& at, std::string reason) {
+Result<> Copier::differ(const Place& at, const Pulled& pulled, std::string reason) {
   if (at.topic.is_promoted()) {
     log_warn("mirror",
-             "collecting goes back by time, so messages may come twice topic={} reason={}",
+             "collecting goes back, so messages may come twice topic={} reason={}",
              quote_if_needed(at.name),
              quote_text(reason));
-    at.queue.rewinds = true;
+    begin_rewind(at, pulled);
   } else {
     stop_topic(state_, at.name, at.topic, Event::kDiffer, reason);
   }
   return Error{Errc::kConflict, std::move(reason)};
-}
-
-Result<> Copier::rewound(const Place& at, const Source::Response& response) {
-  TENON_TRY(response);
-  const std::int64_t offset = response.value().field_long("offset").value_or(-1);
-  if (response.value().code != 0 || offset < 0) {
-    return refusal_in(response.value());
-  }
-  Queue& queue = at.queue;
-  queue.next = std::min(queue.next, offset);
-  queue.same_until = std::min(queue.same_until, queue.next);
-  at.topic.knows_deletion = false;
-  if (at.waits) {
-    waiting_.rewind(at.name, at.id, queue.next);
-  }
-  queue.last.offset = queue.target = -1;
-  queue.rewinds = false;
-  queue.wants_read = true;
-  state_.changed = true;
-  return ok();
 }
 
 void Copier::fail(const Place& at, const Error& error) {
@@ -468,8 +446,10 @@ Result<> Copier::follow(const Place& at, Messages run) {
     return ok();
   }
   if (failed->status == TENON_CONFLICT) {
-    return differ(
-        at, fmt::format("a local message has taken offset {} of queue {}", queue.next, at.id));
+    std::string why =
+        fmt::format("a local message has taken offset {} of queue {}", queue.next, at.id);
+    stop_topic(state_, at.name, at.topic, Event::kDiffer, why);
+    return Error{Errc::kConflict, std::move(why)};
   }
   if (failed->status != TENON_LIMIT || queue.next <= queue.local_end) {
     return unstorable(failed->status, queue.next);

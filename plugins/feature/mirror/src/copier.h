@@ -62,11 +62,15 @@ class Copier {
   void polled(const Place& at, const Ticket& ticket, Source::Response response);
   Result<> read(const Place& at, const Ticket& ticket, bool overlaps, Source::Response response);
   Result<> compare(const Place& at, const Pulled& pulled);
-  Result<> shorter(const Place& at, std::int64_t source_end);
-  Result<> differ(const Place& at, std::string reason);
-  Result<> rewound(const Place& at, const Source::Response& response);
+  Result<> shorter(const Place& at, const Pulled& pulled);
+  Result<> differ(const Place& at, const Pulled& pulled, std::string reason);
   void fail(const Place& at, const Error& error);
   void note_progress(Queue& queue, std::int64_t source_end, std::uint64_t sent_ns) const;
+
+  void begin_rewind(const Place& at, const Pulled& pulled);
+  void step_back(const Place& at, const Pulled& pulled);
+  Result<> rewound(const Place& at, Source::Response response);
+  void resume(const Place& at, std::int64_t offset, Mark last);
 
   Result<> take(const Place& at, const Pulled& pulled);
   void skip_to(const Place& at, std::int64_t offset);

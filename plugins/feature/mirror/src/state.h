@@ -37,6 +37,13 @@ struct Mark {
 
 Mark mark_of(const proto::MessageView& original) noexcept;
 
+/// A rewind walks back through the local copies, until the source confirms one.
+struct Rewind {
+  std::int64_t from = 0;  ///< The walk began at this offset of the local queue.
+  std::int64_t at = 0;    ///< The walk has reached this offset of the local queue.
+  Mark mark{};            ///< The source is asked for the original of the copy there.
+};
+
 struct Queue {
   std::int64_t next = 0;  ///< The copier continues at this offset of the source.
   Mark last{};
@@ -49,7 +56,7 @@ struct Queue {
   bool reading = false;
   bool wants_read = true;
   bool fetches = false;  ///< The next read omits the last copied message, which fills a response.
-  bool rewinds = false;
+  std::optional<Rewind> rewind{};
   std::shared_ptr<const Pulled> held{};  ///< These messages wait until `last` is compared.
   std::size_t bytes_each = 16'384;
   std::uint64_t due_ns = 0;

@@ -1,0 +1,94 @@
+"""A source replaces messages that were collected. Its clock was an hour ahead for them, and is right afterwards."""
+
+import contextlib
+import shutil
+from pathlib import Path
+
+from tests.cluster.mirror.moving import scheduled
+from tests.harness import case, remoting, wait_for
+from tests.harness.mirrored import Site, mirror_of
+from tests.harness.pair import inject_faults
+
+
+def names(word, count):
+    return [f"{word}-{n}" for n in range(count)]
+
+
+def promoted(ctx, *followed):
+    source = Site(ctx, {"send": {"message_delay_level": "5h"}}).start()
+    source.create("T")
+    source.send("T", *followed)
+    copy = Site(ctx, mirror_of(source.namesrv, timeout="4s")).start()
+    copy.mirror("start", "--topics", "T")
+    copy.mirror("promote")
+    return source, copy
+
+
+@contextlib.contextmanager
+def ahead_and_lost(ctx, source, copy):
+    """Afterwards the source runs from a backup, like a replica that had lagged, and the copy is frozen."""
+    store, backup = source.master.store, ctx.temp("backup")
+    source.master.stop()
+    shutil.copytree(store, backup, dirs_exist_ok=True)
+    switch = inject_faults(source.master)
+    source.start()
+    switch("hour-ahead")
+    yield
+    copy.master.freeze()
+    source.master.stop()
+    switch("hour-ahead", False)
+    shutil.rmtree(store)
+    shutil.copytree(backup, store)
+    source.start()
+
+
+def collected_after(copy, count, last):
+    """Thaws the copy, and returns what follows its first `count` messages."""
+    copy.master.thaw()
+    wait_for(f"{last} is collected", lambda: last in copy.texts("T"))
+    return copy.texts("T")[count:]
+
+
+def count_envelopes(copy):
+    return sum(file.read_bytes().count(b"SOURCE_PHYS") for file in Path(copy.master.store).glob("commitlog/*"))
+
+
+@case("rewind/created-again")
+def created_again(ctx):
+    source, copy = promoted(ctx, "first")
+    with ahead_and_lost(ctx, source, copy):
+        source.send("T", *names("old", 9))
+        copy.wait_texts("T", ["first", *names("old", 9)])
+    source.call(remoting.DELETE_TOPIC, {"topic": "T"})
+    source.create("T")
+    source.send("T", *names("new", 12))
+    assert collected_after(copy, 10, "new-11") == names("new", 12)
+
+
+def lost_tail(ctx, collected, local, new):
+    """The source loses 20 messages and 3 delayed ones, and gets `new` others of each kind."""
+    source, copy = promoted(ctx, *names("followed", 100))
+    source.send("T", *names("kept", 2), DELAY=1)
+    if collected:
+        source.send("T", *names("collected", collected))
+    with ahead_and_lost(ctx, source, copy):
+        source.send("T", *names("lost-delayed", 3), DELAY=1)
+        source.send("T", *names("lost", 20))
+        wait_for("all is collected", lambda: "lost-19" in copy.texts("T") and count_envelopes(copy) == 5)
+        copy.send("T", *names("local", local))
+        count = len(copy.texts("T"))
+    source.send("T", *names("delayed", new), DELAY=1)
+    source.send("T", *names("new", new))
+
+    got = collected_after(copy, count, f"new-{new - 1}")
+    assert got[-new:] == names("new", new), got
+    assert len(got) - new <= ((20 + local) // 4 if collected else 0), f"too many come twice: {got}"
+    copy.mirror("end", "--quiet", "0s")
+    assert scheduled(copy) == sorted(names("kept", 2) + names("lost-delayed", 3) + names("delayed", new)), scheduled(
+        copy
+    )
+
+
+case("rewind/to-a-collected-message")(lambda ctx: lost_tail(ctx, collected=100, local=10, new=25))
+case("rewind/to-a-followed-message")(lambda ctx: lost_tail(ctx, collected=0, local=200, new=25))
+case("rewind/shorter-than-before")(lambda ctx: lost_tail(ctx, collected=100, local=1, new=2))
