@@ -108,7 +108,8 @@ bool Driver::receive_joining(const Message& m) {
   if (told_to_lead() && id <= UINT16_MAX) {
     Message invitation;
     invitation.type = Type::kInvitation;
-    invitation.speaks = invitation.wire = 2;
+    invitation.wire = 2;
+    invitation.speaks = std::max(invitation.wire, node_.settings.wire);
     invitation.from = node_.settings.node;
     invitation.to = m.from;
     invitation.group = node_.state.group;
