@@ -1,4 +1,4 @@
-"""A source replaces messages that were collected. Its clock was an hour ahead for them, and is right afterwards."""
+"""A source replaces messages that were collected."""
 
 import contextlib
 import shutil
@@ -25,18 +25,21 @@ def promoted(ctx, *followed):
 
 
 @contextlib.contextmanager
-def ahead_and_lost(ctx, source, copy):
-    """Afterwards the source runs from a backup, like a replica that had lagged, and the copy is frozen."""
+def lost(ctx, source, copy, ahead=True):
+    """The source's clock may be an hour ahead meanwhile. Afterwards the copy is frozen, and the source runs with the
+    right time from a backup, like a replica that had lagged."""
     store, backup = source.master.store, ctx.temp("backup")
     source.master.stop()
     shutil.copytree(store, backup, dirs_exist_ok=True)
     switch = inject_faults(source.master)
     source.start()
-    switch("hour-ahead")
+    if ahead:
+        switch("hour-ahead")
     yield
     copy.master.freeze()
     source.master.stop()
-    switch("hour-ahead", False)
+    if ahead:
+        switch("hour-ahead", False)
     shutil.rmtree(store)
     shutil.copytree(backup, store)
     source.start()
@@ -56,7 +59,7 @@ def count_envelopes(copy):
 @case("rewind/created-again")
 def created_again(ctx):
     source, copy = promoted(ctx, "first")
-    with ahead_and_lost(ctx, source, copy):
+    with lost(ctx, source, copy):
         source.send("T", *names("old", 9))
         copy.wait_texts("T", ["first", *names("old", 9)])
     source.call(remoting.DELETE_TOPIC, {"topic": "T"})
@@ -71,7 +74,7 @@ def lost_tail(ctx, collected, local, new):
     source.send("T", *names("kept", 2), DELAY=1)
     if collected:
         source.send("T", *names("collected", collected))
-    with ahead_and_lost(ctx, source, copy):
+    with lost(ctx, source, copy):
         source.send("T", *names("lost-delayed", 3), DELAY=1)
         source.send("T", *names("lost", 20))
         wait_for("all is collected", lambda: "lost-19" in copy.texts("T") and count_envelopes(copy) == 5)
@@ -92,3 +95,27 @@ def lost_tail(ctx, collected, local, new):
 case("rewind/to-a-collected-message")(lambda ctx: lost_tail(ctx, collected=100, local=10, new=25))
 case("rewind/to-a-followed-message")(lambda ctx: lost_tail(ctx, collected=0, local=200, new=25))
 case("rewind/shorter-than-before")(lambda ctx: lost_tail(ctx, collected=100, local=1, new=2))
+
+
+def committed_again(ctx, after):
+    """A transaction's message gets the same offset as before, behind another message."""
+    source, copy = promoted(ctx, "first")
+    commit = source.send_half("T", "again")
+
+    def send_around(word):
+        source.send("T", word)
+        commit()
+        source.wait_texts("T", ["first", word, "again"])
+        for name in names(word, after):
+            source.send("T", name)
+
+    with lost(ctx, source, copy, ahead=False):
+        send_around("lost")
+        copy.wait_texts("T", source.texts("T"))
+    send_around("new")
+    source.send("T", "last")
+    assert "new" in collected_after(copy, 0, "last"), copy.texts("T")
+
+
+case("rewind/past-a-message-stored-again")(lambda ctx: committed_again(ctx, after=1))
+case("rewind/last-message-stored-again")(lambda ctx: committed_again(ctx, after=0))

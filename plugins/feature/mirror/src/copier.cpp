@@ -267,12 +267,13 @@ Result<> Copier::compare(const Place& at, const Pulled& pulled) {
   const auto theirs =
       std::ranges::find(pulled.messages, last.offset, &proto::MessageView::queue_offset);
   if (theirs != pulled.messages.end()) {
-    if (sum_of(*theirs) != last.sum) {
+    const Mark now = mark_of(*theirs);
+    if (now.sum != last.sum || (last.has_exact_time && now.source_ms != last.source_ms)) {
       return differ(at,
                     pulled,
                     fmt::format("the source's queue {} differs at offset {}", at.id, last.offset));
     }
-    last.source_ms = std::clamp<std::int64_t>(theirs->store_ms, 0, kOffsetMax);
+    last = now;
   } else if (std::max(pulled.min_offset, pulled.next_offset) > last.offset) {
     // The message has expired at the source, but its mark still reveals a re-created topic. Retries
     // and waiting messages drop the mark: each round reads them, and RocketMQ logs every such pull.

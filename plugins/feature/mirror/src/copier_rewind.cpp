@@ -1,7 +1,9 @@
 // This file finds where collecting resumes after the source has replaced messages.
 //
-// A queue loses only its end. So if the source still has a copied message at the same offset, the
-// messages before it are also the ones that were copied.
+// A queue loses only its end. So if the source still has a copied record, the records before it are
+// also the ones that were copied. Two tests tell such a record, because neither is enough alone:
+// - It has the copy's message. But the source may have stored a lost message again at that offset.
+// - It is older than the last copied record. But a new master's clock may be behind.
 #include "copier.h"
 
 #include <algorithm>
@@ -9,6 +11,8 @@
 
 namespace tenon::mirror {
 namespace {
+
+constexpr std::int64_t kClockMarginMs = 10'000;
 
 /// The offset is -1 unless the local record is a copy from this queue of the source.
 Mark original_of(const proto::MessageView& local,
@@ -75,7 +79,8 @@ Result<> Copier::rewound(const Place& at, Source::Response response) {
   const Mark ours = at.queue.rewind.value().mark;
   const auto theirs =
       std::ranges::find(pulled.messages, ours.offset, &proto::MessageView::queue_offset);
-  if (theirs != pulled.messages.end() && sum_of(*theirs) == ours.sum) {
+  if (theirs != pulled.messages.end() && sum_of(*theirs) == ours.sum &&
+      theirs->store_ms < at.queue.last.source_ms - kClockMarginMs) {
     resume(at, ours.offset + 1, mark_of(*theirs));
   } else {
     step_back(at, pulled);

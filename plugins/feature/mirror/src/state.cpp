@@ -262,7 +262,8 @@ class Reader {
 Mark mark_of(const proto::MessageView& original) noexcept {
   return {original.queue_offset,
           sum_of(original),
-          std::clamp<std::int64_t>(original.store_ms, 0, kOffsetMax)};
+          std::clamp<std::int64_t>(original.store_ms, 0, kOffsetMax),
+          true};
 }
 
 void Delivered::read_levels(std::string_view body) {

@@ -33,6 +33,8 @@ struct Mark {
   std::int64_t offset = -1;  ///< -1 means that there is no message to compare.
   std::int64_t sum = 0;
   std::int64_t source_ms = 0;  ///< The source stored the message at this time or later.
+  /// An exact time reveals a lost message that the source has stored again. This is not stored.
+  bool has_exact_time = false;
 };
 
 Mark mark_of(const proto::MessageView& original) noexcept;
