@@ -40,7 +40,6 @@ std::string Driver::rejection_reason(const Message& m) const {
 }
 
 std::string Driver::receive(const Message& m) {
-  const bool has_other_wire = peers_.of(m.from).speaks != m.speaks;
   // Even a node that is not heeded closes its connection at a message of a later wire.
   peers_.limit_wire(m.from, m.speaks);
   if (receive_joining(m)) {
@@ -53,7 +52,8 @@ std::string Driver::receive(const Message& m) {
     sender.problem_seen = node_.now;
     return why;
   }
-  const bool is_new = !peers_.is_present(m.from) || sender.disk != m.from_disk || has_other_wire;
+  const bool is_new =
+      !peers_.is_present(m.from) || sender.disk != m.from_disk || sender.speaks != m.speaks;
   sender.heard = node_.now;
   sender.lost = false;
   sender.group = m.group;

@@ -17,7 +17,7 @@ std::uint8_t Peers::wire_of(NodeId id) const {
 
 void Peers::limit_wire(NodeId id, std::uint8_t speaks) {
   for (auto& [other, peer] : peers_) {
-    if (node_.settings.name_of(other) == node_.settings.name_of(id)) {
+    if (!is_present(other) && node_.settings.name_of(other) == node_.settings.name_of(id)) {
       peer.speaks = std::min(peer.speaks, speaks);
     }
   }

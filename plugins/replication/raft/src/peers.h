@@ -40,7 +40,8 @@ class Peers {
   /// The version of the wire that both sides know; 1 until the peer is heard. The Sender writes the
   /// fields of that version. Types and kinds of entries of a later one must not be sent.
   std::uint8_t wire_of(NodeId id) const;
-  /// The process at this node's address speaks no later version, so no id at that address gets one.
+  /// A silent member with the same configured id may have left its address to the node `id`, so it
+  /// gets no later version than that node speaks.
   void limit_wire(NodeId id, std::uint8_t speaks);
   std::string address_of(NodeId id) const;
   bool is_present(NodeId id) const;
