@@ -36,9 +36,8 @@ def built_bin(release, build, targets):
     with open(build / "releases.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # test programs run side by side, and so do their cases
         tree = source_tree(release, build)
-        configure = [] if (tree / "build/release/build.ninja").exists() else [["cmake", "--preset", "release"]]
         for argv in (
-            *configure,
+            ["cmake", "--preset", "release"],  # each time, since a plug-in's library may have been installed meanwhile
             ["cmake", "--build", "build/release", "-j", os.environ.get("JOBS", "2"), "--target", *targets],
         ):
             done = subprocess.run(argv, cwd=tree, capture_output=True, text=True, check=False)
