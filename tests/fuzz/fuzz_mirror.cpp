@@ -37,6 +37,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       const mirror::Mark mark = mirror::mark_of(message);
       TENON_CHECK(mark.offset > last && mark.offset < mirror::kOffsetMax, "offsets ascend");
       TENON_CHECK(mark.sum >= 0 && mark.sum <= mirror::kOffsetMax, "the state can hold it");
+      const mirror::Mark inner = mirror::mark_in(message, 0);
+      TENON_CHECK(inner.source_ms >= 0 && inner.source_ms <= mirror::kOffsetMax, "and a copy's");
       static_cast<void>(mirror::popping_group(message));
       last = mark.offset;
     }

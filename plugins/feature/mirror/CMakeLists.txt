@@ -1,7 +1,7 @@
 # What reads outside bytes, for the fuzzer.
 tenon_library(feature_mirror_formats LAYER 3
   PUBLIC tenon::base tenon::proto
-  SOURCES src/phase.cpp src/pulled.cpp src/state.cpp)
+  SOURCES src/mark.cpp src/phase.cpp src/pulled.cpp src/state.cpp)
 target_include_directories(tenon_feature_mirror_formats INTERFACE src)
 
 tenon_library(feature_mirror LAYER 5

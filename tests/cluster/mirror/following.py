@@ -61,7 +61,8 @@ def every_field(ctx):
     wait_for("all arrive", lambda: [len(source.read("T", q)) for q in (0, 1)] == [7, 7])
     copy.wait_equal(source, "T", 2)
     copy.wait_equal(source, "TBatches")
-    assert {r.prepared for r in source.read("T")} != {0} == {r.prepared for r in copy.read("T")}
+    assert {r.prepared for r in source.read("T")} != {0}
+    assert [r.prepared for r in copy.read("T")] == [2**61 + r.stored for r in source.read("T")]
     topics = copy.master.topics()
     assert "Other" not in topics and topics["T"]["attributes"]["message.type"] == "MIXED"
     with copy.master.client() as c:
@@ -159,6 +160,21 @@ def created_again_after_expiry(ctx):
     copy.master.thaw()
     wait_for("it has looked", lambda: copy.row("T")["stopped"] or len(copy.texts("T")) > 2)
     assert (copy.row("T")["state"], copy.texts("T")) == ("diverged", ["a", "b"])
+
+
+@case("created-again-after-expiry-here")
+def created_again_after_expiry_here(ctx):
+    """The copy of an idle queue's last message has expired, and the master is new."""
+    source, copy = following(ctx, "a", "b", config=EXPIRING)
+    copy.fill(2)
+    expire_all_but_the_last_segment(copy.master)
+    copy.master.stop()
+    source.call(DELETE_TOPIC, {"topic": "T"})
+    source.create("T")
+    source.send("T", "c", "d", "e")
+    copy.start()
+    wait_for("it has looked", lambda: copy.row("T").get("stopped") or copy.texts("T"))
+    assert (copy.row("T")["state"], copy.texts("T")) == ("diverged", [])
 
 
 @case("lagging-replica-promoted")

@@ -415,6 +415,40 @@ def adoption(ctx):
     old.wait_texts("Mixed", ["a", "here", "late"])
 
 
+@case("adoption/of-another-source")
+def adoption_of_another_source(ctx):
+    """Two copies of one cluster have equal messages, which they stored at other times than that cluster."""
+    origin, first = two_sites(ctx)
+    second = Site(ctx, mirror_of(origin.namesrv)).start()
+    origin.create("T")
+    origin.send("T", "a")
+    for copy in (first, second):
+        copy.mirror("start", "--topics", "T")
+        copy.mirror("promote")
+        copy.mirror("end", "--quiet", "0s")
+    second.master.stop()
+    second.configure(mirror_of(first.namesrv)).start()
+    second.mirror("start", "--topics", "T")
+    first.send("T", "b")
+    second.wait_texts("T", "ab")
+
+
+@case("sent-again-after-the-move")
+def sent_again_after_the_move(ctx):
+    """tenon.feature.dedup knows the copy of a message that a producer repeats."""
+    source = Site(ctx).start()
+    config = mirror_of(source.namesrv)
+    config["feature"].append({"plugin": "tenon.feature.dedup"})
+    copy = Site(ctx, config).start()
+    source.create("T")
+    source.send("T", "a")
+    copy.mirror("start", "--topics", "T")
+    copy.mirror("promote")
+    copy.master.stop()
+    copy.start().send("T", "a", "b")
+    assert copy.texts("T") == ["a", "b"]
+
+
 def beside(ctx, site, name, config=None):
     return Site(ctx, dict(config or {}, broker={"name": name}), namesrv=site.namesrv).start()
 

@@ -4,6 +4,7 @@ import contextlib
 import shutil
 from pathlib import Path
 
+from tests.cluster.mirror.following import following
 from tests.cluster.mirror.moving import scheduled
 from tests.harness import case, remoting, wait_for
 from tests.harness.mirrored import Site, mirror_of
@@ -25,9 +26,9 @@ def promoted(ctx, *followed):
 
 
 @contextlib.contextmanager
-def lost(ctx, source, copy, ahead=True):
-    """The source's clock may be an hour ahead meanwhile. Afterwards the copy is frozen, and the source runs with the
-    right time from a backup, like a replica that had lagged."""
+def lost(ctx, source, copy, ahead=True, master_ends=None):
+    """The source's clock may be an hour ahead meanwhile. Afterwards the copy is frozen or ends, and the source runs
+    with the right time from a backup, like a replica that had lagged."""
     store, backup = source.master.store, ctx.temp("backup")
     source.master.stop()
     shutil.copytree(store, backup, dirs_exist_ok=True)
@@ -36,7 +37,7 @@ def lost(ctx, source, copy, ahead=True):
     if ahead:
         switch("hour-ahead")
     yield
-    copy.master.freeze()
+    getattr(copy.master, master_ends or "freeze")()
     source.master.stop()
     if ahead:
         switch("hour-ahead", False)
@@ -46,8 +47,8 @@ def lost(ctx, source, copy, ahead=True):
 
 
 def collected_after(copy, count, last):
-    """Thaws the copy, and returns what follows its first `count` messages."""
-    copy.master.thaw()
+    """Lets the copy run, and returns what follows its first `count` messages."""
+    copy.start().master.thaw()
     wait_for(f"{last} is collected", lambda: last in copy.texts("T"))
     return copy.texts("T")[count:]
 
@@ -97,9 +98,9 @@ case("rewind/to-a-followed-message")(lambda ctx: lost_tail(ctx, collected=0, loc
 case("rewind/shorter-than-before")(lambda ctx: lost_tail(ctx, collected=100, local=1, new=2))
 
 
-def committed_again(ctx, after):
+def stored_again(ctx, promotes, ahead=False, after=0, master_ends=None):
     """A transaction's message gets the same offset as before, behind another message."""
-    source, copy = promoted(ctx, "first")
+    source, copy = promoted(ctx, "first") if promotes else following(ctx, "first", timeout="4s")
     commit = source.send_half("T", "again")
 
     def send_around(word):
@@ -109,13 +110,30 @@ def committed_again(ctx, after):
         for name in names(word, after):
             source.send("T", name)
 
-    with lost(ctx, source, copy, ahead=False):
+    with lost(ctx, source, copy, ahead, master_ends):
         send_around("lost")
         copy.wait_texts("T", source.texts("T"))
     send_around("new")
     source.send("T", "last")
-    assert "new" in collected_after(copy, 0, "last"), copy.texts("T")
+    return source, copy
 
 
-case("rewind/past-a-message-stored-again")(lambda ctx: committed_again(ctx, after=1))
-case("rewind/last-message-stored-again")(lambda ctx: committed_again(ctx, after=0))
+def collects_what_is_new(ctx, **how):
+    source, copy = stored_again(ctx, promotes=True, **how)
+    count = 3 + how.get("after", 0)
+    assert collected_after(copy, count, "last") == source.texts("T")[1:], copy.texts("T")
+
+
+case("rewind/past-a-message-stored-again")(lambda ctx: collects_what_is_new(ctx, after=1))
+case("rewind/past-a-message-stored-earlier")(lambda ctx: collects_what_is_new(ctx, after=1, ahead=True))
+case("rewind/last-message-stored-again")(collects_what_is_new)
+case("rewind/at-a-killed-master")(lambda ctx: collects_what_is_new(ctx, master_ends="kill"))
+case("rewind/at-a-stopped-master")(lambda ctx: collects_what_is_new(ctx, master_ends="stop"))
+
+
+@case("rewind/of-followed-messages")
+def of_followed_messages(ctx):
+    source, copy = stored_again(ctx, promotes=False, ahead=True, master_ends="kill")
+    copy.start().wait_row("T", "diverged", "differs at offset 2")
+    copy.mirror("promote", "--force")
+    assert collected_after(copy, 3, "last") == source.texts("T")[1:], copy.texts("T")

@@ -1,6 +1,7 @@
 #include "dedup.h"
 
 #include "tenon/proto/command.h"
+#include "tenon/proto/mirror.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
 #include "tenon/record/convert.h"
@@ -47,7 +48,7 @@ bool is_commit(const proto::MessageView& m) noexcept {
 
 /// A delivery, a commit, a recall or the copy of a waiting message: it has a key but was not sent.
 bool is_by_broker(const proto::MessageView& m) noexcept {
-  return m.prepared_offset != 0 || is_commit(m) ||
+  return proto::names_a_record(m.prepared_offset) || is_commit(m) ||
          (m.topic == kHalfTopic && !property(m.properties, "TRANSACTION_CHECK_TIMES").empty()) ||
          !property(m.properties, prop::kTimerDelUniqKey).empty();
 }

@@ -4,6 +4,7 @@
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/put.h"
+#include "tenon/proto/mirror.h"
 #include "tenon/proto/properties.h"
 
 #include <fmt/format.h>
@@ -102,13 +103,14 @@ void Copier::retry(Topic& topic) {
   }
 }
 
-Result<> Copier::open(const std::string& name, std::uint32_t id, Queue& queue) {
+Result<> Copier::open(const std::string& name, Topic& topic, std::uint32_t id) {
+  Queue& queue = topic.queues[id];
   if (queue.opened) {
     return ok();
   }
   queue.local_end = local_.end_of(name, id);
   queue.next = std::max(queue.next, queue.local_end);
-  TENON_TRY(const Mark last, local_.last_of(name, id));
+  TENON_TRY(const Mark last, local_.last_of(name, id, topic.since));
   if (last.offset > queue.last.offset) {
     queue.last = last;
   }
@@ -126,7 +128,7 @@ void Copier::request_next(const Place& at) {
   if (queue.due_ns > now_ns) {
     return;
   }
-  if (const auto opened = at.topic.is_promoted() ? ok() : open(at.name, at.id, queue); !opened) {
+  if (const auto opened = at.topic.is_promoted() ? ok() : open(at.name, at.topic, at.id); !opened) {
     fail(at, opened.error());
     return;
   }
@@ -185,15 +187,10 @@ void Copier::issue_reads() {
     ticket.sent_ns = local_.broker().mono_ns();
     const bool overlaps = queue.last.offset >= 0 && !queue.fetches;
     const bool rewinds = queue.rewind.has_value();
-    proto::Command request =
-        pull_request(at->name,
-                     at->id,
-                     overlaps ? queue.last.offset : queue.next,
-                     kReadMessages,
-                     at->waits || queue.source_end <= queue.next ? -1 : queue.next);
-    if (rewinds) {
-      request = pull_request(at->name, at->id, queue.rewind->mark.offset, 1);
-    }
+    const std::int64_t commit = at->waits || queue.source_end <= queue.next ? -1 : queue.next;
+    const std::int64_t from = overlaps ? queue.last.offset : queue.next;
+    proto::Command request = rewinds ? pull_request(at->name, at->id, queue.rewind->mark.offset, 1)
+                                     : pull_request(at->name, at->id, from, kReadMessages, commit);
     const std::size_t bytes = expected_bytes(queue);
     bytes_in_flight_ += bytes;
     source_.send(std::move(request), [=, this](Source::Response response) {
@@ -264,16 +261,13 @@ Result<> Copier::read(const Place& at,
 
 Result<> Copier::compare(const Place& at, const Pulled& pulled) {
   Mark& last = at.queue.last;
-  const auto theirs =
-      std::ranges::find(pulled.messages, last.offset, &proto::MessageView::queue_offset);
-  if (theirs != pulled.messages.end()) {
-    const Mark now = mark_of(*theirs);
-    if (now.sum != last.sum || (last.has_exact_time && now.source_ms != last.source_ms)) {
+  if (const proto::MessageView* const theirs = pulled.find(last.offset)) {
+    if (!last.describes(*theirs)) {
       return differ(at,
                     pulled,
                     fmt::format("the source's queue {} differs at offset {}", at.id, last.offset));
     }
-    last = now;
+    last = mark_of(*theirs);
   } else if (std::max(pulled.min_offset, pulled.next_offset) > last.offset) {
     // The message has expired at the source, but its mark still reveals a re-created topic. Retries
     // and waiting messages drop the mark: each round reads them, and RocketMQ logs every such pull.
@@ -427,6 +421,7 @@ Result<> Copier::follow(const Place& at, Messages run) {
   for (const proto::MessageView& message : run) {
     proto::MessageRecord m = local_copy(message, here);
     m.queue_id = static_cast<std::int32_t>(at.id);
+    m.prepared_offset = proto::kSourceTimeBit | source_ms_of(message);
     tenon_record& record = records.emplace_back(record::to_record(at.name, 0, m));
     record.flags |= TENON_RECORD_AT_OFFSET;
     record.inner_phys = &offsets.emplace_back(static_cast<std::uint64_t>(message.queue_offset));
@@ -492,6 +487,9 @@ Result<> Copier::collect(const Place& at, const proto::MessageView& message) {
     m.topic = at.name;
     m.queue_id = static_cast<std::int32_t>(at.id);
     m.prepared_offset = kProgressBit | message.queue_offset;
+    std::string properties = proto::without_property(message.properties, kSourceTime);
+    feature::append_if_room(properties, kSourceTime, std::to_string(source_ms_of(message)));
+    m.properties = properties;
     const feature::Origin origin{static_cast<std::uint64_t>(at.topic.since), {at.name}};
     status = feature::put_message(local_.log(), m, TENON_APPEND_COUNT, origin).status;
   }

@@ -28,7 +28,7 @@ class Copier {
   /// A tick sends the polls and reads that are due.
   void tick();
   /// The first call for a following queue sets its cursor from the end of the local queue.
-  Result<> open(const std::string& name, std::uint32_t id, Queue& queue);
+  Result<> open(const std::string& name, Topic& topic, std::uint32_t id);
   /// The next tick reads each queue of the topic, which advances Queue::caught_ns.
   static void recheck(Topic& topic);
   /// This works as recheck(), and also ends the pause of queues that the source has denied.

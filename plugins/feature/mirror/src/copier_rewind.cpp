@@ -1,9 +1,7 @@
 // This file finds where collecting resumes after the source has replaced messages.
 //
 // A queue loses only its end. So if the source still has a copied record, the records before it are
-// also the ones that were copied. Two tests tell such a record, because neither is enough alone:
-// - It has the copy's message. But the source may have stored a lost message again at that offset.
-// - It is older than the last copied record. But a new master's clock may be behind.
+// also the ones that were copied. Only a mark with an exact time shows that.
 #include "copier.h"
 
 #include <algorithm>
@@ -12,23 +10,19 @@
 namespace tenon::mirror {
 namespace {
 
-constexpr std::int64_t kClockMarginMs = 10'000;
-
 /// The offset is -1 unless the local record is a copy from this queue of the source.
 Mark original_of(const proto::MessageView& local,
                  std::string_view topic,
                  std::uint32_t id,
-                 std::int64_t same_until) {
+                 std::int64_t since) {
   if (local.topic == kWaitingTopic) {
     const auto kept = proto::decode_message(local.body);
     return kept && kept.value().topic == topic && std::cmp_equal(kept.value().queue_id, id)
                ? mark_of(kept.value())
                : Mark{};
   }
-  if (local.prepared_offset >= kProgressBit) {
-    return {local.prepared_offset & ~kProgressBit, sum_of(local)};
-  }
-  return local.queue_offset < same_until ? mark_of(local) : Mark{};
+  const Mark mark = mark_in(local, since);
+  return mark.has_exact_time ? mark : Mark{};
 }
 
 tenon_queue copies_of(const feature::Log& log,
@@ -57,8 +51,8 @@ void Copier::step_back(const Place& at, const Pulled& pulled) {
                        walk.mark.offset >= std::min(queue.next, pulled.max_offset);) {
     walk.at -= 1 + (walk.from - walk.at) / 4;
     if (walk.at < queue.same_until && queue.same_until < walk.from) {
-      walk.from =
-          queue.same_until;  // Local sends have lengthened the steps, and none is below this.
+      // Local sends have lengthened the steps, and none of them lies below this offset.
+      walk.from = queue.same_until;
       walk.at = walk.from - 1;
     }
     if (walk.at < log.bounds(copies).min_offset) {
@@ -67,7 +61,7 @@ void Copier::step_back(const Place& at, const Pulled& pulled) {
     }
     // A copy that cannot be read only makes the way longer.
     static_cast<void>(read_record(log, copies, walk.at, [&](const proto::MessageView& local) {
-      walk.mark = original_of(local, at.name, at.id, queue.same_until);
+      walk.mark = original_of(local, at.name, at.id, at.topic.since);
     }));
   }
   queue.wants_read = true;
@@ -77,11 +71,9 @@ Result<> Copier::rewound(const Place& at, Source::Response response) {
   TENON_TRY(auto command, std::move(response));
   TENON_TRY(const Pulled pulled, Pulled::from(std::move(command)));
   const Mark ours = at.queue.rewind.value().mark;
-  const auto theirs =
-      std::ranges::find(pulled.messages, ours.offset, &proto::MessageView::queue_offset);
-  if (theirs != pulled.messages.end() && sum_of(*theirs) == ours.sum &&
-      theirs->store_ms < at.queue.last.source_ms - kClockMarginMs) {
-    resume(at, ours.offset + 1, mark_of(*theirs));
+  const proto::MessageView* const theirs = pulled.find(ours.offset);
+  if (theirs != nullptr && ours.describes(*theirs)) {
+    resume(at, ours.offset + 1, ours);
   } else {
     step_back(at, pulled);
   }

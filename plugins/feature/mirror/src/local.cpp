@@ -130,11 +130,14 @@ std::int64_t Local::end_of(std::string_view topic, std::uint32_t queue_id) const
   return log().bounds(log().find_queue(topic, queue_id)).max_offset;
 }
 
-Result<Mark> Local::last_of(std::string_view topic, std::uint32_t queue_id) const {
+Result<Mark> Local::last_of(std::string_view topic,
+                            std::uint32_t queue_id,
+                            std::int64_t since) const {
   const std::int64_t offset = end_of(topic, queue_id) - 1;
   Mark mark;
   const auto note = [&](const proto::MessageView& m) {
-    mark = {offset, sum_of(m), std::clamp<std::int64_t>(m.born_ms, 0, m.store_ms)};
+    mark = mark_in(m, since);
+    mark.offset = offset;  // An adopted record may have been collected in an earlier move.
   };
   if (offset >= 0) {
     if (const auto read = read_record(log(), log().find_queue(topic, queue_id), offset, note);

@@ -28,7 +28,7 @@ class Local {
   std::set<std::string> marked_topics() const;  ///< These topics have the attribute `mirror`.
   std::int64_t end_of(std::string_view topic, std::uint32_t queue_id) const noexcept;
   /// The mark describes the queue's last message. Its offset is -1 if that message has expired.
-  Result<Mark> last_of(std::string_view topic, std::uint32_t queue_id) const;
+  Result<Mark> last_of(std::string_view topic, std::uint32_t queue_id, std::int64_t since) const;
   std::int64_t offset(std::string_view group, std::string_view topic, std::int32_t id) const;
   void commit(std::string_view group, std::string_view topic, std::int32_t id, std::int64_t offset);
   Result<std::map<std::string, Offsets>> offsets() const;  ///< The keys are consumer groups.

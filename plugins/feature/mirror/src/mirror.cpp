@@ -79,7 +79,7 @@ void Mirror::replay(std::uint64_t from) {
           waiting_.replay(m);
         } else if (Topic* const topic = state_.find(m.topic)) {
           Queue& queue = topic->queues[static_cast<std::uint32_t>(m.queue_id)];
-          queue.last = {m.prepared_offset & ~kProgressBit, sum_of(m), queue.last.source_ms};
+          queue.last = mark_in(m, topic->since);
           queue.next = queue.last.offset + 1;
         }
       });

@@ -206,14 +206,14 @@ Result<std::string> Mirror::why_not_adopted(const std::string& name, Topic& topi
     if (end <= 0) {
       continue;
     }
-    TENON_TRY(const Mark last, local_.last_of(name, id));
+    TENON_TRY(const Mark last, local_.last_of(name, id, topic.since));
     TENON_TRY(auto response, source_.ask(pull_request(name, id, end - 1, 1)));
     const auto pulled = Pulled::from(std::move(response));
     if (!pulled && pulled.error().code == Errc::kBusy) {
       return pulled.error();
     }
     const auto is_same = [&last](const proto::MessageView& m) {
-      return m.queue_offset == last.offset && sum_of(m) == last.sum;
+      return m.queue_offset == last.offset && last.describes(m);
     };
     if (!pulled || (last.offset < 0 ? pulled.value().min_offset < end
                                     : std::ranges::none_of(pulled.value().messages, is_same))) {
@@ -283,7 +283,7 @@ void Mirror::open_for_sends(const std::string& name, Topic& topic) {
   const auto own = local_.topic(name);
   for (std::uint32_t id = 0; own && std::cmp_less(id, own->read_queue_count); ++id) {
     Queue& queue = topic.queues[id];
-    if (const Result<> opened = copier_.open(name, id, queue); !opened) {
+    if (const Result<> opened = copier_.open(name, topic, id); !opened) {
       log_warn("mirror",
                "a queue is collected without a comparison queue={}/{} reason={}",
                quote_if_needed(name),

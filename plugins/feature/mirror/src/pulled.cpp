@@ -93,6 +93,11 @@ Result<Pulled> Pulled::from(proto::Command response) {
   return out;
 }
 
+const proto::MessageView* Pulled::find(std::int64_t offset) const noexcept {
+  const auto found = std::ranges::find(messages, offset, &proto::MessageView::queue_offset);
+  return found == messages.end() ? nullptr : &*found;
+}
+
 Result<> Pulled::add(const proto::MessageView& record) {
   if (record.queue_offset <= (messages.empty() ? -1 : messages.back().queue_offset) ||
       record.queue_offset >= kOffsetMax - proto::kInnerBatchMaxMessages) {

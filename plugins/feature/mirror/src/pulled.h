@@ -33,6 +33,9 @@ class Pulled {
   /// Inner batches are split. The error is kCorrupt for a damaged message, or else refusal_in().
   static Result<Pulled> from(proto::Command response);
 
+  /// The result is null if the response has no message at that offset.
+  const proto::MessageView* find(std::int64_t offset) const noexcept;
+
   std::int64_t min_offset = 0;
   std::int64_t max_offset = 0;
   std::int64_t next_offset = 0;

@@ -55,6 +55,8 @@ void for_each_added(T& of, const Visit& visit) {
     visit("skipped", of.skipped);
   } else if constexpr (std::is_same_v<const T, const GroupFlags>) {
     visit("local", of.local);
+  } else if constexpr (std::is_same_v<const T, const Queue>) {
+    visit("exact", of.last.has_exact_time);
   } else if constexpr (std::is_same_v<const T, const Topic>) {
     visit("whole", of.was_complete);
     visit("unsure", of.unsure);
@@ -170,8 +172,8 @@ void write_topics(proto::JsonWriter& out, const Topics& topics) {
                              topic.phase == Phase::kSkipped});
     out.key("queues").begin_object();
     for (const auto& [id, queue] : topic.queues) {
-      // Any other cursor is restored from the end of the local queue.
-      if (topic.is_promoted() || !topic.stop().empty() || queue.next > queue.local_end) {
+      // A following queue needs its mark here too, because its last copy may expire.
+      if (topic.is_promoted() || !topic.stop().empty() || queue.next > 0) {
         write_members(out.key(std::int64_t{id}).begin_object(), queue);
         out.end_object();
       }
@@ -258,13 +260,6 @@ class Reader {
 };
 
 }  // namespace
-
-Mark mark_of(const proto::MessageView& original) noexcept {
-  return {original.queue_offset,
-          sum_of(original),
-          std::clamp<std::int64_t>(original.store_ms, 0, kOffsetMax),
-          true};
-}
 
 void Delivered::read_levels(std::string_view body) {
   if (const auto table = proto::decode_delay_offset_table(body); table && !body.empty()) {

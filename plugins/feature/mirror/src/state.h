@@ -2,6 +2,7 @@
 // a record of TENON_MIRROR, and a new master rebuilds the rest.
 #pragma once
 
+#include "mark.h"
 #include "phase.h"
 #include "pulled.h"
 
@@ -24,21 +25,6 @@ using Names = std::set<std::string>;
 inline constexpr std::string_view kStateTopic = "TENON_MIRROR";
 inline constexpr std::int64_t kStateVersion = 1;
 
-/// A prepared offset with this bit holds a cursor, so one append stores a message and the progress.
-/// Timers use negative prepared offsets, and transactions use positions in the log.
-inline constexpr std::int64_t kProgressBit = std::int64_t{1} << 62;
-
-/// A mark describes the last message that was copied from a queue of the source.
-struct Mark {
-  std::int64_t offset = -1;  ///< -1 means that there is no message to compare.
-  std::int64_t sum = 0;
-  std::int64_t source_ms = 0;  ///< The source stored the message at this time or later.
-  /// An exact time reveals a lost message that the source has stored again. This is not stored.
-  bool has_exact_time = false;
-};
-
-Mark mark_of(const proto::MessageView& original) noexcept;
-
 /// A rewind walks back through the local copies, until the source confirms one.
 struct Rewind {
   std::int64_t from = 0;  ///< The walk began at this offset of the local queue.
@@ -47,8 +33,8 @@ struct Rewind {
 };
 
 struct Queue {
-  std::int64_t next = 0;  ///< The copier continues at this offset of the source.
-  Mark last{};
+  std::int64_t next = 0;        ///< The copier continues at this offset of the source.
+  Mark last{};                  ///< This describes the last message that was copied.
   std::int64_t same_until = 0;  ///< After a promotion, offsets below this equal the source's.
 
   std::int64_t local_end = 0;  ///< The local queue ends here, while the topic follows.

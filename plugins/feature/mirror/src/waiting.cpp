@@ -290,7 +290,7 @@ tenon_status Waiting::keep(const proto::MessageView& message) {
   const std::int64_t due_ms =
       message.topic == proto::kScheduleTopic
           ? levels_.deliver_ms(std::clamp(message.queue_id, 0, record::kDelayLevelMax) + 1,
-                               mark_of(message).source_ms)
+                               source_ms_of(message))
           : number_in(message, prop::kTimerOutMs);
   feature::Broker& broker = local_.broker();
   const std::string_view topic = property_of(message, prop::kRealTopic);

@@ -9,6 +9,7 @@
 #include "tenon/feature/own_retention.h"
 #include "tenon/plugin.hpp"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/mirror.h"
 
 #include <fmt/format.h>
 
@@ -356,7 +357,8 @@ class ArchivePlugin : public OptionKeys {
  private:
   /// A record that ends a waiting message names it, and may be the only way to save that message.
   bool rejects(const tenon_record& record) const {
-    return service_->rejects_sends() || (service_->is_superseded() && record.prepared_offset == 0);
+    return service_->rejects_sends() ||
+           (service_->is_superseded() && !proto::names_a_record(record.prepared_offset));
   }
   bool has_topics() const { return service_ && service_->topics.any(); }
   bool may_have(tenon_queue q) const { return has_topics() && service_->topics.may_have(q); }
