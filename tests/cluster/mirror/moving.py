@@ -417,20 +417,39 @@ def adoption(ctx):
 
 @case("adoption/of-another-source")
 def adoption_of_another_source(ctx):
-    """Two copies of one cluster have equal messages, which they stored at other times than that cluster."""
-    origin, first = two_sites(ctx)
-    second = Site(ctx, mirror_of(origin.namesrv)).start()
-    origin.create("T")
-    origin.send("T", "a")
-    for copy in (first, second):
+    """The second source has an equal message, which it has stored at another time than the first."""
+    first, copy = two_sites(ctx)
+    first.create("T")
+    first.send("T", "a")
+    copy.mirror("start", "--topics", "T")
+    copy.mirror("promote")
+    copy.mirror("end", "--quiet", "0s")
+    copy.master.stop()
+    second = Site(ctx).start()
+    second.create("T")
+    second.send("T", "a", "b")
+    copy.configure(mirror_of(second.namesrv)).start()
+    copy.mirror("start", "--topics", "T")
+    copy.wait_texts("T", "ab")
+
+
+@case("standby-of-a-source-that-moves")
+def standby_of_a_source_that_moves(ctx):
+    """The standby goes on from the new cluster, although that has stored the same messages at other times."""
+    old, new = two_sites(ctx)
+    standby = Site(ctx, mirror_of(old.namesrv)).start()
+    old.create("T")
+    old.send("T", "a")
+    for copy in (new, standby):
         copy.mirror("start", "--topics", "T")
-        copy.mirror("promote")
-        copy.mirror("end", "--quiet", "0s")
-    second.master.stop()
-    second.configure(mirror_of(first.namesrv)).start()
-    second.mirror("start", "--topics", "T")
-    first.send("T", "b")
-    second.wait_texts("T", "ab")
+        copy.wait_texts("T", "a")
+    new.mirror("promote")
+    new.mirror("end", "--quiet", "0s")
+    new.send("T", "b")
+    standby.master.stop()
+    standby.configure(mirror_of(new.namesrv)).start()
+    wait_for("it has looked", lambda: standby.row("T").get("stopped") or len(standby.texts("T")) > 1)
+    assert (standby.row("T")["state"], standby.texts("T")) == ("following", ["a", "b"])
 
 
 @case("sent-again-after-the-move")

@@ -16,7 +16,7 @@ std::int64_t bounded(std::int64_t ms) noexcept {
 
 std::optional<std::int64_t> source_ms_in(const proto::MessageView& copy) noexcept {
   if (proto::holds_source_time(copy.prepared_offset)) {
-    return copy.prepared_offset & ~proto::kSourceTimeBit;
+    return source_ms_of(copy);
   }
   if (copy.prepared_offset >= kProgressBit && !property_of(copy, kSourceTime).empty()) {
     return number_in(copy, kSourceTime);
@@ -31,7 +31,9 @@ bool Mark::describes(const proto::MessageView& original) const noexcept {
 }
 
 std::int64_t source_ms_of(const proto::MessageView& original) noexcept {
-  return bounded(original.store_ms);
+  return bounded(proto::holds_source_time(original.prepared_offset)
+                     ? original.prepared_offset & ~proto::kSourceTimeBit
+                     : original.store_ms);
 }
 
 Mark mark_of(const proto::MessageView& original) noexcept {

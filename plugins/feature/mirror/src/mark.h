@@ -29,6 +29,7 @@ struct Mark {
   bool describes(const proto::MessageView& original) const noexcept;
 };
 
+/// An original that is itself a following copy counts with the time that it carries.
 std::int64_t source_ms_of(const proto::MessageView& original) noexcept;
 Mark mark_of(const proto::MessageView& original) noexcept;
 

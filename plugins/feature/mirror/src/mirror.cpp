@@ -103,10 +103,12 @@ Result<> Mirror::save(bool kept) {
                                                         .body = as_bytes(body)});
   saved_ns_ = now_ns();
   if (put.status < 0) {
-    return Error{feature::is_permanent_failure(put.status) ? Errc::kLimit : Errc::kBusy,
+    const bool never = feature::is_permanent_failure(put.status);
+    return Error{never ? Errc::kLimit : Errc::kBusy,
                  fmt::format("the mirror's state of {} bytes cannot be stored: {}",
                              body.size(),
-                             to_string(static_cast<Errc>(put.status)))};
+                             never ? "it is too large for a log file"
+                                   : to_string(static_cast<Errc>(put.status)))};
   }
   saved_end_ = put.phys + put.bytes;
   state_.changed = state_.moved = false;
