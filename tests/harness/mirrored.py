@@ -22,6 +22,7 @@ SYSTEM_TOPICS = (
     "RMQ_SYS_TRANS_OP_HALF_TOPIC",
 )
 ACCOUNT = {"access_key": "mirror", "secret_key": "the-secret"}
+SOURCE_TIME = "TENON_SOURCE_TIME"  # Only a collected copy gains this property.
 
 
 def mirror_of(namesrv, **options):
@@ -35,7 +36,7 @@ def identity(record):
     hosts = 0x30  # the flags for IPv6
     return (
         *(record.topic, record.queue, record.offset, record.flag, record.sys_flag & ~hosts, record.born),
-        *(record.reconsume, record.stored_body, record.props),
+        *(record.reconsume, record.stored_body, {k: v for k, v in record.props.items() if k != SOURCE_TIME}),
     )
 
 

@@ -3,7 +3,7 @@
 import itertools
 
 from tests.harness import case, done, packed, wait_for
-from tests.harness.mirrored import PlayedSource, Site, mirror_of, record_at
+from tests.harness.mirrored import SOURCE_TIME, PlayedSource, Site, mirror_of, record_at
 from tests.harness.slow_bucket import batch_of
 
 NUMBERS = itertools.count()
@@ -37,8 +37,11 @@ def there_and_back(ctx):
     new.start().wait_equal(old, "T")
     assert new.master.topics()["T"]["attributesInForce"]["batch.compression"] == "true"
     new.mirror("promote")
+    followed = len(keys)
     keys += send_batches(old)
     new.wait_equal(old, "T")
+    times = [str(r.stored) if r.offset >= followed else None for r in old.read("T")]
+    assert [r.props.get(SOURCE_TIME) for r in new.read("T")] == times
     new.kill()
     keys += send_batches(old)
     new.start().mirror("end", "--quiet", "0s")
