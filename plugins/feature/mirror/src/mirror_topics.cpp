@@ -212,11 +212,9 @@ Result<std::string> Mirror::why_not_adopted(const std::string& name, Topic& topi
     if (!pulled && pulled.error().code == Errc::kBusy) {
       return pulled.error();
     }
-    const auto is_same = [&last](const proto::MessageView& m) {
-      return m.queue_offset == last.offset && last.describes(m);
-    };
+    const proto::MessageView* const theirs = pulled ? pulled.value().find(last.offset) : nullptr;
     if (!pulled || (last.offset < 0 ? pulled.value().min_offset < end
-                                    : std::ranges::none_of(pulled.value().messages, is_same))) {
+                                    : theirs == nullptr || !last.describes(*theirs))) {
       return fmt::format("{} the last message of its queue {}{}",
                          last.offset < 0 ? "retention has deleted" : "the source lacks",
                          id,
