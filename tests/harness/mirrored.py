@@ -22,7 +22,6 @@ SYSTEM_TOPICS = (
     "RMQ_SYS_TRANS_OP_HALF_TOPIC",
 )
 ACCOUNT = {"access_key": "mirror", "secret_key": "the-secret"}
-SOURCE_TIME = "TENON_SOURCE_TIME"  # Only a collected copy gains this property.
 
 
 def mirror_of(namesrv, **options):
@@ -36,7 +35,7 @@ def identity(record):
     hosts = 0x30  # the flags for IPv6
     return (
         *(record.topic, record.queue, record.offset, record.flag, record.sys_flag & ~hosts, record.born),
-        *(record.reconsume, record.stored_body, {k: v for k, v in record.props.items() if k != SOURCE_TIME}),
+        *(record.reconsume, record.stored_body, record.props),
     )
 
 
@@ -190,7 +189,7 @@ class Site:
         except AssertionError as e:
             raise AssertionError(f"{e}: {self.status()}") from None
 
-    def wait_equal(self, source, topic, queues=1):
+    def wait_equal(self, source, topic, queues=1, identity=identity):
         for queue in range(queues):
             theirs = list(map(identity, source.read(topic, queue)))
             with contextlib.suppress(AssertionError):

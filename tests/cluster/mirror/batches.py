@@ -3,10 +3,11 @@
 import itertools
 
 from tests.harness import case, done, packed, wait_for
-from tests.harness.mirrored import SOURCE_TIME, PlayedSource, Site, mirror_of, record_at
+from tests.harness.mirrored import PlayedSource, Site, identity, mirror_of, record_at
 from tests.harness.slow_bucket import batch_of
 
 NUMBERS = itertools.count()
+SOURCE_TIME = "TENON_SOURCE_TIME"
 
 
 def send_batches(site, count=5, size=100):
@@ -21,6 +22,11 @@ def send_batches(site, count=5, size=100):
 
 def keys_at(site):
     return [record.props["KEYS"] for record in site.read("T")]
+
+
+def identity_when_collected(record):
+    record.props.pop(SOURCE_TIME, None)
+    return identity(record)
 
 
 @case("compressed-there-and-back")
@@ -39,7 +45,7 @@ def there_and_back(ctx):
     new.mirror("promote")
     followed = len(keys)
     keys += send_batches(old)
-    new.wait_equal(old, "T")
+    new.wait_equal(old, "T", identity=identity_when_collected)
     times = [str(r.stored) if r.offset >= followed else None for r in old.read("T")]
     assert [r.props.get(SOURCE_TIME) for r in new.read("T")] == times
     new.kill()
@@ -48,7 +54,7 @@ def there_and_back(ctx):
     keys += send_batches(new)
     position = old.read("T")[0].physical
     old.mirror("start", "--topics", "T")
-    old.wait_equal(new, "T")
+    old.wait_equal(new, "T", identity=identity_when_collected)
     assert keys_at(old) == keys and old.read("T")[0].physical == position
     with old.master.client() as c:
         wait_for("a key query", lambda: [r.props["KEYS"] for r in c.query("T", keys[-1])[1]] == keys[-1:])
