@@ -63,6 +63,22 @@ def far_apart(ctx, count):
     return source, Site(ctx, mirror_of(LongLink(ctx, source.master, 0.02).namesrv, **ACCOUNT)).start()
 
 
+@case("more-marks-than-a-log-file-holds")
+def more_marks_than_a_log_file_holds(ctx):
+    """Each following queue would add about 100 bytes to the state, and a log file has 256 KiB."""
+    source, copy = two_sites(ctx)
+    source.create("T", 2600)
+    with source.master.client() as c:
+        assert all(c.send("T", b"x", n).code == 0 for n in range(2600))
+    source.master.wait_dispatched()
+    copy.mirror("start", "--topics", "T")
+    copy.wait_row("T", "following", lag=0)
+    source.create("Later")
+    source.send("Later", "a")
+    copy.mirror("start", "--topics", "Later", "--wait", "30s")
+    copy.wait_texts("Later", "a")
+
+
 @case("many-names-far-away")
 def many_names_far_away(ctx):
     """A round trip for each pair of topic and consumer group would take longer than the tool waits."""

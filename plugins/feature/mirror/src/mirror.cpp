@@ -93,7 +93,10 @@ Result<> Mirror::save(bool kept) {
   for (auto& [name, topic] : state_.topics) {
     topic.complete_ms = complete_ms_of(topic);
   }
-  const std::string body = encode(state_);
+  std::string body = encode(state_);
+  if (body.size() > local_.log().info().segment_bytes / 2) {
+    body = encode(state_, false);  // A mirror with small log files must go on as in release 1.3.0.
+  }
   feature::Broker& broker = local_.broker();
   const tenon_append_result put = feature::put_message(broker.log(),
                                                        {.topic = kStateTopic,

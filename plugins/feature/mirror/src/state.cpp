@@ -160,7 +160,7 @@ void write_members(proto::JsonWriter& out, const T& of) {
   });
 }
 
-void write_topics(proto::JsonWriter& out, const Topics& topics) {
+void write_topics(proto::JsonWriter& out, const Topics& topics, bool all_marks) {
   out.begin_object();
   for (const auto& [name, topic] : topics) {
     write_members(out.key(name).begin_object(), topic);
@@ -173,7 +173,8 @@ void write_topics(proto::JsonWriter& out, const Topics& topics) {
     out.key("queues").begin_object();
     for (const auto& [id, queue] : topic.queues) {
       // A following queue needs its mark here too, because its last copy may expire.
-      if (topic.is_promoted() || !topic.stop().empty() || queue.next > 0) {
+      const std::int64_t implied = all_marks ? 0 : queue.local_end;
+      if (topic.is_promoted() || !topic.stop().empty() || queue.next > implied) {
         write_members(out.key(std::int64_t{id}).begin_object(), queue);
         out.end_object();
       }
@@ -394,12 +395,12 @@ Topic& State::waiting_topic(std::string_view name) {
   return topic;
 }
 
-std::string encode(const State& state) {
+std::string encode(const State& state, bool all_marks) {
   std::string text;
   proto::JsonWriter out(text);
   write_members(out.begin_object().member("version", kStateVersion), state);
-  write_topics(out.key("topics"), state.topics);
-  write_topics(out.key("waiting"), state.waiting);
+  write_topics(out.key("topics"), state.topics, all_marks);
+  write_topics(out.key("waiting"), state.waiting, all_marks);
   out.key("groups").begin_object();
   for (const auto& [name, group] : state.groups) {
     write_members(out.key(name).begin_object(), group);

@@ -208,7 +208,8 @@ struct State {
   Topic& waiting_topic(std::string_view name);  ///< The call adds the topic if it is new.
 };
 
-std::string encode(const State& state);
+/// Without `all_marks`, the result omits the cursors that the ends of the local queues restore.
+std::string encode(const State& state, bool all_marks = true);
 /// The error is kIncompatible for another version, and otherwise kCorrupt.
 Result<State> decode_state(std::string_view json);
 
