@@ -19,6 +19,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
 #include <vector>
@@ -40,17 +41,6 @@ struct GroupOptions {
   ops::OffsetChange move{};
   Consent consent{};
 };
-
-std::string text_of(const std::vector<proto::SubscriptionData>& subscriptions) {
-  std::string out;
-  for (const auto& s : subscriptions) {
-    out += fmt::format("{}{}:{}", out.empty() ? "" : ", ", s.topic, s.sub_string);
-    if (!s.expression_type.empty() && s.expression_type != "TAG") {
-      out += fmt::format(" ({})", s.expression_type);
-    }
-  }
-  return out;
-}
 
 int list_groups(const Context& context, const GroupOptions& options) {
   Cluster cluster(connect(context).value(), context.access);
@@ -105,24 +95,29 @@ std::string filter_text(const proto::SubscriptionData& subscription) {
   return expression.empty() || expression == "*" ? "all tags" : "tags: " + expression;
 }
 
+/// Leaves out the retry topic, which every member subscribes to.
+template <std::ranges::range Subscriptions>
+std::string subscriptions_text(const Subscriptions& subscriptions) {
+  std::vector<std::string> texts;
+  for (const proto::SubscriptionData& subscription : subscriptions) {
+    if (!subscription.topic.starts_with(proto::kRetryPrefix)) {
+      texts.push_back(fmt::format("{} ({})", subscription.topic, filter_text(subscription)));
+    }
+  }
+  return texts.empty() ? "no topic" : fmt::to_string(fmt::join(texts, ", "));
+}
+
 std::string headline(const std::string& name, const ops::GroupStatus& status) {
   if (!status.online) {
     return fmt::format("consumer group {}, nobody is online", name);
   }
   const proto::ConsumerConnection& group = *status.online;
-  std::string subscriptions;
-  for (const auto& [topic, subscription] : group.subscriptions) {
-    if (!topic.starts_with(proto::kRetryPrefix)) {
-      subscriptions += fmt::format(
-          "{}{} ({})", subscriptions.empty() ? "" : ", ", topic, filter_text(subscription));
-    }
-  }
   return fmt::format(
       "consumer group {}, {}, {}, subscribed to {}",
       name,
       group.message_model == proto::MessageModel::kBroadcasting ? "BROADCASTING" : "CLUSTERING",
       ops::counted(std::ssize(group.connections), "member"),
-      subscriptions.empty() ? "no topic" : escape_controls(subscriptions));
+      escape_controls(subscriptions_text(std::views::values(group.subscriptions))));
 }
 
 /// Each different choice once, since broker groups may disagree.
@@ -159,7 +154,7 @@ void show_members(const proto::ConsumerConnection& group) {
                 m.client_addr,
                 proto::to_string(m.language),
                 ops::version_text(m.version),
-                m.subscriptions ? text_of(*m.subscriptions) : "(did not tell)");
+                m.subscriptions ? subscriptions_text(*m.subscriptions) : "unknown");
   }
   print_line('\n' + members.text());
 }
