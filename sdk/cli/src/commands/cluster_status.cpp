@@ -33,7 +33,7 @@ struct ForgetCommand {
 struct NodeStatus : ops::Node {
   const char* state = "up";
   proto::KvTable runtime{};                    ///< empty: no response
-  std::optional<std::int64_t> behind_bytes{};  ///< of a replica whose master has responded
+  std::optional<std::int64_t> behind_bytes{};  ///< of a replica that can be compared
   bool draining = false;
 
   /// Rates are "last 10 s, last minute, last 10 minutes": the first.
@@ -56,6 +56,13 @@ const char* failed_state(const ops::Failure& why) {
   return why.code == Errc::kDenied && why.response >= 0 ? "DENIED" : "FAILED";
 }
 
+/// The length of such a log says nothing about how much of the master's it lacks.
+bool has_diverged(const ops::Node& node, const ops::Verdict& verdict) {
+  return std::ranges::any_of(verdict.findings, [&](const ops::Finding& finding) {
+    return finding.id == "replica_diverged" && finding.address == node.address;
+  });
+}
+
 /// The figures of the table, which the verdict does not depend on.
 std::vector<NodeStatus> read_figures(const ops::CallNode& call, const ops::Verdict& verdict) {
   std::vector<NodeStatus> nodes;
@@ -72,7 +79,8 @@ std::vector<NodeStatus> read_figures(const ops::CallNode& call, const ops::Verdi
     }
     node.state = node.draining ? "draining" : "up";
     const NodeStatus& first = *std::ranges::find(nodes, node.name, &ops::Node::name);
-    if (node.id != 0 && first.id == 0 && !first.runtime.empty() && !node.runtime.empty()) {
+    if (node.id != 0 && first.id == 0 && !first.runtime.empty() && !node.runtime.empty() &&
+        !has_diverged(node, verdict)) {
       node.behind_bytes = std::max<std::int64_t>(
           first.integer("commitLogMaxOffset") - node.integer("commitLogMaxOffset"), 0);
     }
