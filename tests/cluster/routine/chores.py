@@ -1,4 +1,4 @@
-"""An operator's ordinary work, done as the manual says. Nobody uses --force."""
+"""An operator's ordinary work, done as the manual says. Nobody uses --force, unless messages are really lost."""
 
 import collections
 import os

@@ -22,6 +22,7 @@ CONFIG = {
     "txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s", "timeout": "1s", "max_checks": 100000}},
 }
 REPLICATED = merged(CONFIG, {"retention": {"clean_forcibly": True}})  # harmless while another member has room
+SENDS_IN_FLIGHT = "bytes of the master's, whose messages would be lost"
 
 
 def accepted(done):
@@ -157,11 +158,18 @@ class SyncPair(Site):
     def lead(self, successor):
         former = self.master()
         self.persist("the demotion", lambda: accepted(former.tool("demote")))
-        self.take_over(successor)
+        self.persist("the promotion", lambda: accepted(successor.tool("promote")))
         self.wait_ready(former)
 
     def take_over(self, successor):
-        self.persist("the promotion", lambda: accepted(successor.tool("promote")))
+        """From a master that is lost. If the replica has seen sends that were on their way, the operator has to accept
+        their loss. They got no SEND_OK, and the load checks that."""
+
+        def promote():
+            done = successor.tool("promote")
+            accepted(successor.tool("promote", "--force") if SENDS_IN_FLIGHT in done.stderr else done)
+
+        self.persist("the promotion", promote)
 
     def id_of(self, member):
         """As the cluster's status shows it. A former master has got a free one."""
