@@ -1,4 +1,4 @@
-"""Planned moves of many topics and consumer groups over a link with a long round trip."""
+"""Planned moves of many topics and consumer groups over a long link. Each has to end within the tool's timeout."""
 
 import contextlib
 import json
@@ -59,7 +59,7 @@ def far_apart(ctx, count):
     return source, Site(ctx, mirror_of(LongLink(ctx, source.master, 0.02).namesrv, **ACCOUNT)).start()
 
 
-@case("many-names-far-away")
+@case("many-names-far-away", alone=True)
 def many_names_far_away(ctx):
     """A round trip for each pair of topic and consumer group would take longer than the tool waits."""
     _, copy = far_apart(ctx, 30)
@@ -68,7 +68,7 @@ def many_names_far_away(ctx):
     wait_committed(copy, 1, "T29", group="G29")
 
 
-@case("many-unselected-far-away")
+@case("many-unselected-far-away", alone=True)
 def many_unselected_far_away(ctx):
     source, copy = far_apart(ctx, 100)
     for n in range(100):
