@@ -94,8 +94,17 @@ public class More {
         untilStopped(() -> { c.shutdown(); p.shutdown(); });
     }
 
+    private static Object field(Object owner, String name) throws Exception {
+        java.lang.reflect.Field field = owner.getClass().getDeclaredField(name);
+        field.setAccessible(true);
+        return field.get(owner);
+    }
+
     private static void request() throws Exception {
         DefaultMQProducer p = producer(false);
+        // A reply finds its way back by the heartbeat that the first request sends. The client leaves that out
+        // while its periodic heartbeat, due a second after the start, has this lock.
+        ((java.util.concurrent.locks.Lock) field(field(p.getDefaultMQProducerImpl(), "mQClientFactory"), "lockHeartbeat")).lock();
         for (int i = 0; i < number("count", 5); i++) {
             Message m = new Message(one("topic", ""), "TagR", ("request " + i).getBytes(StandardCharsets.UTF_8));
             long begin = System.nanoTime();
