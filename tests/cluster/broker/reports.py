@@ -218,6 +218,7 @@ def body_of(code, response):
 def metrics(web):
     """One line for each family that has a topic or a consumer group as a label."""
     scrape = web.scrape()
+    scrape.series.pop("tenon_consumer_verdict", None)  # it appears with time; messaging/verdicts.py tests it
     for name, series in sorted(scrape.series.items()):
         keys = list(series[0][0])
         if {"topic", "consumer_group"} & set(keys):
