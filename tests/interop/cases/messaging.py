@@ -58,6 +58,21 @@ def request_reply(ctx):
     assert len(stored) >= 5 * len(names) and all(r.props.get("MSG_TYPE") == "reply" for r in stored), len(stored)
 
 
+@case("request-without-heartbeat", java_too=True, waits=True, full=True)
+def request_without_heartbeat(ctx):
+    """A Java producer whose first request meets its periodic heartbeat is unknown to the broker, and gets no reply."""
+    cluster, topic = ctx.shared(), unique("Request_")
+    create_topic(cluster, topic)
+    answers = more(ctx, "java-4.9.8", "reply", cluster, group=unique("replier_"), topic=topic)
+    answers.started()
+    asks = more(ctx, "java-4.9.8", "request", cluster, group=unique("requester_"), topic=topic, count=1, heartbeat="busy", timeout=15000)
+    assert asks.wait() == 0, asks.describe()
+    assert ["RequestTimeoutException" in line["failure"] for line in lines(asks, "failure")] == [True], asks.lines
+    wait_for("the attempt to reply", lambda: lines(answers, "replied"))
+    assert "not found" in lines(answers, "replied")[0].get("failure", ""), answers.lines
+    answers.stop()
+
+
 @case("pull-consumer", java_too=True, waits=True)
 def pull_consumer(ctx):
     """DefaultMQPullConsumer reads every queue, with and without a tag; a blocking pull at the end waits."""

@@ -85,7 +85,7 @@ public class More {
                     SendResult r = p.send(MessageUtil.createReplyMessage(m, text(m).toUpperCase().getBytes(StandardCharsets.UTF_8)), 30000);
                     line("{\"replied\":" + quote(text(m)) + ",\"status\":" + quote(r.getSendStatus().name()) + "}");
                 } catch (Exception e) {
-                    line("{\"replied\":" + quote(text(m)) + ",\"failure\":" + quote(e.toString()) + "}");
+                    line("{\"replied\":" + quote(text(m)) + ",\"failure\":" + quote(e + ", caused by " + e.getCause()) + "}");
                 }
             }
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
@@ -104,12 +104,14 @@ public class More {
         DefaultMQProducer p = producer(false);
         // A reply finds its way back by the heartbeat that the first request sends. The client leaves that out
         // while its periodic heartbeat, due a second after the start, has this lock.
-        ((java.util.concurrent.locks.Lock) field(field(p.getDefaultMQProducerImpl(), "mQClientFactory"), "lockHeartbeat")).lock();
+        java.util.concurrent.locks.Lock heartbeat = (java.util.concurrent.locks.Lock) field(field(p.getDefaultMQProducerImpl(), "mQClientFactory"), "lockHeartbeat");
+        if (one("heartbeat", "free").equals("busy")) java.util.concurrent.CompletableFuture.runAsync(heartbeat::lock).join();
+        else heartbeat.lock();
         for (int i = 0; i < number("count", 5); i++) {
             Message m = new Message(one("topic", ""), "TagR", ("request " + i).getBytes(StandardCharsets.UTF_8));
             long begin = System.nanoTime();
             try {
-                Message r = p.request(m, 60000);
+                Message r = p.request(m, number("timeout", 60000));
                 line("{\"reply\":" + quote(new String(r.getBody(), StandardCharsets.UTF_8)) + ",\"ms\":" + (System.nanoTime() - begin) / 1000000 + "}");
             } catch (Exception e) {
                 line("{\"failure\":" + quote(e.toString()) + "}");
