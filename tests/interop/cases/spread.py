@@ -10,7 +10,8 @@ from .store import tool
 
 SIZE = 65536
 CONFIG = '[storage.options]\ncommitlog_folder = "{a},{b}"\ncommitlog_readonly_folders = "{old}"\n[send]\nmessage_max_bytes = "32KiB"\n'
-JAVA = ["mappedFileSizeCommitLog=65536", "maxMessageSize=32768", "fileReservedTime=87600", "diskMaxUsedSpaceRatio=95", "cleanFileForciblyEnable=false"]
+JAVA = ["mappedFileSizeCommitLog=65536", "maxMessageSize=32768", "fileReservedTime=87600", "diskMaxUsedSpaceRatio=95", "cleanFileForciblyEnable=false",
+        "messageIndexSafe=true"]  # or a start after a crash indexes only the last seconds of the log
 
 
 def send_all(c, topic, numbers):
