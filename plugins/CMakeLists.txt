@@ -1,17 +1,17 @@
-# One folder for each kind; plug-ins in file form land in build/<preset>/plugins.
+# One directory for each kind, and lib/ for the libraries that they share. Plug-ins in file form land in build/<preset>/plugins.
 
 # The bundled plug-ins have the version of the project.
 add_compile_definitions(TENON_VERSION="${PROJECT_VERSION}")
 
 # What clients load and what tenon::testing links. These may need no package that the SDK does not.
 foreach(dir
-    storage/common storage/format storage/file storage/memory
+    lib/store_common lib/store_format lib/lag lib/feature_common lib/allocator_rules
+    storage/file storage/memory
     filter/tag filter/sql92
     txn/default
-    lag
-    feature/common feature/delay feature/pop feature/reports feature/timer feature/transaction
+    feature/delay feature/pop feature/reports feature/timer feature/transaction
     selector/round_robin selector/hash selector/random selector/adaptive
-    allocator/rules allocator/averagely allocator/balanced allocator/circle allocator/consistent_hash allocator/config allocator/machine_room)
+    allocator/averagely allocator/balanced allocator/circle allocator/consistent_hash allocator/config allocator/machine_room)
   add_subdirectory(${dir})
 endforeach()
 
@@ -19,9 +19,10 @@ if(NOT TENON_SERVERS)
   return()
 endif()
 
-# Libraries that the tool shares with plug-ins.
-add_subdirectory(ops)
-add_subdirectory(storage/tool)
+add_subdirectory(lib/ops)
+add_subdirectory(lib/store_tool)
+add_subdirectory(lib/replication_common)
+add_subdirectory(lib/service_common)
 
 # The presets build in build/<preset> and share build/cargo, so the crates are compiled once.
 cmake_path(GET PROJECT_BINARY_DIR PARENT_PATH above)
@@ -37,7 +38,6 @@ if(CMAKE_CROSSCOMPILING)
 endif()
 
 add_subdirectory(storage/archive)
-add_subdirectory(replication/common)
 add_subdirectory(replication/classic)
 add_subdirectory(replication/raft)
 add_subdirectory(filter/json)
@@ -46,7 +46,6 @@ add_subdirectory(interceptor/quota)
 add_subdirectory(txn/http)
 add_subdirectory(feature/dedup)
 add_subdirectory(feature/mirror)
-add_subdirectory(service/common)
 add_subdirectory(service/http)
 add_subdirectory(service/grpc)
 

@@ -12,7 +12,7 @@ from tests.integration.doc_links import ROOT, anchors
 
 PAGE = (ROOT / "docs/findings.md").read_text("utf-8")
 SOURCES = ("api/lib", "api/rust/src", "kernel", "namesrv", "plugins")
-OTHER_FINDINGS = ROOT / "plugins/storage/tool"  # those of `tenon store check`
+OTHER_FINDINGS = ROOT / "plugins/lib/store_tool"  # those of `tenon store check`
 
 ENTRY = re.compile(r"^### (.*)\n((?:(?!^#).*\n)*)", re.MULTILINE)
 SEVERITY = re.compile(r"\n\*\*(Critical|Warning|Critical or warning)\.\*\* ")

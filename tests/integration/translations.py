@@ -148,7 +148,7 @@ class BrokerSentences(unittest.TestCase):
 
     def test_each_sentence_of_a_trace_has_a_translation(self) -> None:
         known = "\n".join(english for english, _ in self.pairs)
-        said = [text for text in literals(ROOT / "plugins/ops/src/timeline.cpp") if " " in text]
+        said = [text for text in literals(ROOT / "plugins/lib/ops/src/timeline.cpp") if " " in text]
         self.assertEqual([piece for text in said for piece in pieces(text) if piece not in known], [])
 
 

@@ -66,7 +66,7 @@ def constants(*folders):
 
 OWN = {
     text
-    for _, text in constants("plugins/feature", "plugins/storage/archive", "plugins/ops")
+    for _, text in constants("plugins/feature", "plugins/lib/feature_common", "plugins/storage/archive", "plugins/lib/ops")
     if text.isupper() and "_" in text
 }
 FOREIGN = re.compile(rf"\b(?:{FAMILIES}|{'|'.join(OWN)})\b")

@@ -1,4 +1,4 @@
-// A master watches the consumer groups that have traffic or lag, for the verdicts of plugins/lag.
+// A master watches the consumer groups that have traffic or lag, for the verdicts of plugins/lib/lag.
 // It keeps nothing for the others, and visits them only when their topic grows or somebody asks.
 #pragma once
 

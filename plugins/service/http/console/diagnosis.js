@@ -1,4 +1,4 @@
-// Why a consumer group lags. The brokers judge; this only words it, as plugins/lag does in English.
+// Why a consumer group lags. The brokers judge; this only words it, as plugins/lib/lag does in English.
 import * as f from "./format.js";
 import { tr } from "./language.js";
 import { badge, fill, h } from "./ui.js";
