@@ -1,7 +1,7 @@
 // Any bytes as a segment and as its file of checksums: the walk over damage ends inside the segment,
 // and no checksum covers a byte beyond it.
-#include "block_sums.h"
-#include "segment_reader.h"
+#include "log/block_sums.h"
+#include "log/segment_reader.h"
 
 #include <algorithm>
 #include <cstdint>

@@ -2,7 +2,7 @@
 // store's system calls are routed through it for the length of a test.
 #pragma once
 
-#include "../../plugins/storage/file/src/io.h"
+#include "../../plugins/storage/file/src/base/io.h"
 
 #include <array>
 #include <atomic>

@@ -24,11 +24,13 @@ endforeach()
 add_test(NAME layering_relative_includes WORKING_DIRECTORY ${PROJECT_SOURCE_DIR} COMMAND sh -c
   [[grep -rnE '#\s*include\s*["<].*\.\./(kernel|plugins|namesrv|sdk)/' api kernel plugins namesrv; test $? = 1]])
 
-# The same between the directories of the broker, from the lowest (kernel/broker/README.md).
+# The same between the directories of the broker and of the file store, from the lowest; see their READMEs.
 add_test(NAME layering_broker COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes.py ${PROJECT_SOURCE_DIR}/kernel/broker/src
   util tables log stats pull health client peers feature role requests admin service)
+add_test(NAME layering_file_store COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes.py ${PROJECT_SOURCE_DIR}/plugins/storage/file/src
+  base log queue index integrity write recovery)
 add_test(NAME layering_includes COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes_test.py)
-set_tests_properties(layering_broker layering_includes PROPERTIES TIMEOUT 60)
+set_tests_properties(layering_broker layering_file_store layering_includes PROPERTIES TIMEOUT 60)
 
 add_test(NAME feature_names COMMAND ${TENON_PYTHON_MODULE} tests.unit.layering.feature_names)
 set_tests_properties(feature_names PROPERTIES TIMEOUT 60)

@@ -66,7 +66,9 @@ def constants(*folders):
 
 OWN = {
     text
-    for _, text in constants("plugins/feature", "plugins/lib/feature_common", "plugins/storage/archive", "plugins/lib/ops")
+    for _, text in constants(
+        "plugins/feature", "plugins/lib/feature_common", "plugins/storage/archive", "plugins/lib/ops"
+    )
     if text.isupper() and "_" in text
 }
 FOREIGN = re.compile(rf"\b(?:{FAMILIES}|{'|'.join(OWN)})\b")

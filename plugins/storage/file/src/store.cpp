@@ -1,7 +1,7 @@
 // Life cycle of the store.
 #include "store.h"
 
-#include "recovery.h"
+#include "recovery/recovery.h"
 
 #include "tenon/base/memory.h"
 

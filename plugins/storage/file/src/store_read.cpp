@@ -1,7 +1,7 @@
 // Reading: queues and the log.
-#include "page_run.h"
-#include "prefetch.h"
-#include "read_ahead.h"
+#include "base/page_run.h"
+#include "base/prefetch.h"
+#include "base/read_ahead.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"

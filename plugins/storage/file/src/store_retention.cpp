@@ -1,6 +1,6 @@
 // Deleting what has expired (spec: store §11), disk use, and the figures for operators.
+#include "base/turn.h"
 #include "store.h"
-#include "turn.h"
 
 #include <fmt/format.h>
 

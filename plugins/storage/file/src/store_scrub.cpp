@@ -1,5 +1,5 @@
 // Damage: what readers check, what the scrubber rebuilds from the log, and repairs from outside.
-#include "queue_entries.h"
+#include "integrity/queue_entries.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"

@@ -1,5 +1,5 @@
 // Searches by time and by key.
-#include "read_ahead.h"
+#include "base/read_ahead.h"
 #include "store.h"
 
 #include "tenon/store/time_search.h"

@@ -1,6 +1,6 @@
 // More than can be done: sends that wait for the log or unread, bounds, remarks of BrokerFastFailure
 // (spec: broker §3). The log is blocked by a listener that does not return from an arrival.
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "broker_rig.h"
 #include "requests/router.h"
 #include "txn_harness.h"

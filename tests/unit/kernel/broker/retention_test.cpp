@@ -2,7 +2,7 @@
 // broker §15.3).
 #include "log/retention.h"
 
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "../../../support/wait_until.h"
 #include "broker_harness.h"
 

@@ -1,5 +1,5 @@
 // No descriptor is left to open a queue file with: nobody may go on behind the messages in it.
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "broker_harness.h"
 
 #include "tenon/base/endian.h"

@@ -1,6 +1,6 @@
 // A start reads the queues and maps only those that it has to change or search.
 #include "../../../support/fault_disk.h"
-#include "queue_table.h"
+#include "queue/queue_table.h"
 #include "small_store.h"
 
 #include <doctest/doctest.h>

@@ -1,8 +1,8 @@
 // What is done ahead of a log that grows fast, and behind it, so that no append waits for the disk.
 #include "../../../support/store_harness.h"
 #include "../../../support/wait_until.h"
-#include "commit_log.h"
-#include "io.h"
+#include "base/io.h"
+#include "log/commit_log.h"
 #include "small_store.h"
 
 #include "tenon/store_format/names.h"

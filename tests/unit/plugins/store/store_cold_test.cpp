@@ -1,8 +1,8 @@
 // Messages whose pages have left the memory: who may not wait is told so, who may gets them whole.
 #include "../../../support/store_harness.h"
 #include "../../../support/wait_until.h"
-#include "block_sums.h"
-#include "io.h"
+#include "base/io.h"
+#include "log/block_sums.h"
 
 #include "tenon/store_format/manifest.h"
 

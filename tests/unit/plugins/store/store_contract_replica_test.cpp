@@ -1,5 +1,5 @@
 // What tenon/abi/storage.h promises to a replica: deletions, seeds and copied logs.
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "../../../support/fault_disk.h"
 #include "../../../support/seed.h"
 #include "../../../support/wait_until.h"

@@ -4,7 +4,7 @@
 // deleted stays away.
 //
 // TENON_SEED=<n> repeats a run, TENON_ROUNDS=<n> makes it longer.
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "../../../support/seed.h"
 #include "../../../support/store_harness.h"
 #include "store_audit.h"

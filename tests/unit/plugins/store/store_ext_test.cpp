@@ -1,8 +1,8 @@
 // The extension of consume queues: read and written as RocketMQ does (spec: store §5.4).
 #include "../../../support/store_harness.h"
 #include "../../../support/wait_until.h"
-#include "consume_queue_ext.h"
 #include "paths.h"
+#include "queue/consume_queue_ext.h"
 
 #include <boost/json.hpp>
 #include <doctest/doctest.h>

@@ -1,5 +1,5 @@
 // What disks, other processes and foreign files do to tenon.store.file.
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "../../../support/seed.h"
 #include "../../../support/store_harness.h"
 #include "../../../support/wait_until.h"

@@ -1,7 +1,7 @@
 // The file store on other kernels and disks: large pages, no MADV_POPULATE_WRITE, a page that cannot be
 // read.
 #include "../../../support/wait_until.h"
-#include "io.h"
+#include "base/io.h"
 #include "small_store.h"
 
 #include <doctest/doctest.h>

@@ -3,7 +3,7 @@
 // deleted last, some may be there again; what was cut off durably never is.
 //
 // TENON_SEED=<n> repeats a run, TENON_ROUNDS=<n> makes it longer.
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "../../../support/copy_in_use.h"
 #include "../../../support/fault_disk.h"
 #include "../../../support/seed.h"

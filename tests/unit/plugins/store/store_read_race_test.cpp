@@ -1,6 +1,6 @@
 // A reader meets appends, deletions, truncation and a reset in the middle of its call, or runs in the
 // middle of theirs. It takes nothing sound for damaged, and is not sent past messages.
-#include "io.h"
+#include "base/io.h"
 #include "small_store.h"
 
 #include <array>

@@ -1,5 +1,5 @@
 // What goes when: age, hour, disk use, floors and holds (spec: store §10.3, §11).
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "../../../support/store_harness.h"
 #include "../../../support/wait_until.h"
 

@@ -1,9 +1,9 @@
 // More queues than a process may keep descriptors and mappings for, and than a disk syncs one by one.
 #include "../../../support/fault_disk.h"
 #include "../../../support/store_harness.h"
-#include "entries_ahead.h"
-#include "io.h"
-#include "queue_table.h"
+#include "base/io.h"
+#include "queue/entries_ahead.h"
+#include "queue/queue_table.h"
 
 #include <doctest/doctest.h>
 

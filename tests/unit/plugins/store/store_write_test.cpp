@@ -1,6 +1,6 @@
 // Large appends, which go into the log by a system call rather than through its mapping.
 #include "../../../support/store_harness.h"
-#include "io.h"
+#include "base/io.h"
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // A start, `tenon store check` and `tenon store repair` agree on where a damaged log ends, and on what of it
 // is served.
-#include "../../../../plugins/storage/file/src/io.h"
+#include "../../../../plugins/storage/file/src/base/io.h"
 #include "../../../support/copy_in_use.h"
 #include "../../../support/seed.h"
 #include "../store/small_store.h"

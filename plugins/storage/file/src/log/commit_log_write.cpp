@@ -1,0 +1,98 @@
+// Large appends go into the file by a system call. Through the mapping each fresh page is zeroed,
+// faulted in, filled and unmapped again, which costs several times as much. Readers keep the mapping.
+#include "log/commit_log.h"
+
+#include <algorithm>
+#include <cerrno>
+
+namespace tenon::store_file {
+namespace {
+
+/// A larger append is rare, and not worth keeping a buffer for.
+constexpr std::size_t kStageMaxBytes = std::size_t{5} << 20;
+constexpr std::size_t kWriteCreditMax = std::size_t{1} << 20;
+/// The two calls for a small append cost as much as mapping this many bytes.
+constexpr std::size_t kSmallWriteCost = std::size_t{4} << 10;
+
+/// @return how many were written
+std::size_t write_at(const MappedFile& file,
+                     std::uint64_t pos,
+                     std::span<const std::uint8_t> bytes) {
+  std::size_t done = 0;
+  while (done < bytes.size()) {
+    const ssize_t put = io().pwrite(
+        file.fd(), &bytes[done], bytes.size() - done, static_cast<off_t>(pos - file.base() + done));
+    if (put > 0) {
+      done += static_cast<std::size_t>(put);
+    } else if (put == 0 || errno != EINTR) {
+      break;
+    }
+  }
+  return done;
+}
+
+bool write_zeros(const MappedFile& file, std::uint64_t pos, std::size_t bytes) {
+  static constexpr std::array<std::uint8_t, kPageBytes> kZeros{};
+  for (std::size_t done = 0; done < bytes; done += kZeros.size()) {
+    const auto part = std::span(kZeros).first(std::min(kZeros.size(), bytes - done));
+    if (write_at(file, pos + done, part) != part.size()) {
+      return false;
+    }
+  }
+  return true;
+}
+
+}  // namespace
+
+/// Small appends among large ones are written too: each would have pages reserved far ahead.
+bool CommitLog::weigh_write(std::size_t bytes, bool large) noexcept {
+  write_credit_ = large ? std::min(write_credit_ + bytes, kWriteCreditMax)
+                        : write_credit_ - std::min(write_credit_, kSmallWriteCost);
+  const bool prevail = write_credit_ > kWriteCreditMax / 2;
+  if (prevail != writes_prevail()) {
+    writes_prevail_.store(prevail, std::memory_order_relaxed);
+  }
+  const std::uint64_t stop = end() + bytes;
+  return (large || prevail) && bytes > 0 && bytes <= kStageMaxBytes && stop > reserved() &&
+         file_ != nullptr && stop + 8 <= file_->end();
+}
+
+std::span<std::uint8_t> CommitLog::stage(std::size_t bytes) {
+  if (stage_.size() < bytes) {
+    stage_.resize(bytes);
+  }
+  return std::span(stage_).first(bytes);
+}
+
+Result<bool> CommitLog::write_frames(std::span<std::uint8_t> frames) {
+  LengthWord length{};
+  std::swap_ranges(length.begin(), length.end(), frames.begin());
+  const tenon_bytes all{frames.data(), frames.size()};
+  Result<bool> written = write_parts({&all, 1}, &length);
+  std::ranges::copy(length, frames.begin());
+  return written;
+}
+
+/// Trap: a killed process leaves any prefix of a write, so the length word has a call of its own.
+/// Trap: what a failed write leaves holds sound records, and a later append might end where one begins.
+Result<bool> CommitLog::write_parts(std::span<const tenon_bytes> parts, const LengthWord* length) {
+  std::size_t bytes = 0;
+  std::size_t done = 0;
+  for (auto part = parts.begin(); part != parts.end() && done == bytes; ++part) {
+    done += write_at(*file_, end() + done, {part->ptr, part->len});
+    bytes += part->len;
+  }
+  const std::size_t of_length =
+      done == bytes && length != nullptr ? write_at(*file_, frame_end(), *length) : 0;
+  if (done == bytes && (length == nullptr || of_length == length->size())) {
+    return true;
+  }
+  const int error = errno;
+  if (write_zeros(*file_, frame_end(), of_length) && write_zeros(*file_, end(), done)) {
+    return false;
+  }
+  has_debris_ = true;
+  return os_error("write " + file_->path(), error, Errc::kIo);
+}
+
+}  // namespace tenon::store_file
