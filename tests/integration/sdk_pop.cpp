@@ -258,6 +258,7 @@ void rejects_mistakes(const Setup& s) {
   CHECK_THAT(invalid(Consumer::open(scene.client, {})));
   CHECK_THAT(invalid(Consumer::open(scene.client, {.group = "g", .invisible = 13h})));
   CHECK_THAT(invalid(Consumer::open(scene.client, {.group = "g", .start = sdk::FromTime{}})));
+  CHECK_THAT(invalid(Consumer::open(scene.client, {.group = "g", .start = sdk::FromEnd{}})));
   CHECK_THAT(invalid(Consumer::open(scene.client, {.group = "g", .subscriptions = {{"a b", {}}}})));
   auto consumer = scene.open();
   const auto twice = Consumer::open(scene.client, scene.options());

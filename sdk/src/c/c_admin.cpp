@@ -97,8 +97,8 @@ void tell_subscriptions(const tenon_group_visitor& to,
     out.sql = s.kind == "TAG"     ? TENON_EXPRESSION_TAG
               : s.kind == "SQL92" ? TENON_EXPRESSION_SQL92
                                   : TENON_EXPRESSION_TYPED;
-    const Subscription typed = Subscription::of_type(s.kind, s.expression);
-    out.expression = (out.sql == TENON_EXPRESSION_TYPED ? typed.expression : s.expression).c_str();
+    const std::string typed = s.kind + ':' + s.expression;
+    out.expression = (out.sql == TENON_EXPRESSION_TYPED ? typed : s.expression).c_str();
     to.subscription(to.arg, member, &out);
   }
 }

@@ -98,13 +98,23 @@ Result<PushConsumer> open(Client& client,
 
 }  // namespace
 
-Subscription subscription(const tenon_subscription& in) {
+Result<Subscription> subscription(const tenon_subscription& in) {
   Subscription out;
   if (in.expression != nullptr) {
     out.expression = in.expression;
   }
+  if (in.sql == TENON_EXPRESSION_TYPED) {
+    const std::string_view typed = out.expression;
+    const std::size_t colon = typed.find(':');
+    if (colon == 0 || colon == std::string_view::npos) {
+      return Error{Errc::kInvalidArgument,
+                   -1,
+                   "a typed expression is TYPE:text, not \"" + out.expression + "\""};
+    }
+    return Subscription::of_type(typed.substr(0, colon), typed.substr(colon + 1));
+  }
   if (in.sql != TENON_EXPRESSION_TAG) {
-    out.kind = in.sql == TENON_EXPRESSION_TYPED ? FilterKind::kTyped : FilterKind::kSql92;
+    out.kind = FilterKind::kSql92;
   }
   return out;
 }
@@ -116,7 +126,11 @@ Result<std::map<std::string, Subscription>> subscriptions(const tenon_subscripti
   }
   std::map<std::string, Subscription> out;
   for (std::size_t i = 0; i < count; ++i) {
-    out[text(first[i].topic)] = subscription(first[i]);
+    auto wanted = subscription(first[i]);
+    if (!wanted) {
+      return std::move(wanted).error();
+    }
+    out[text(first[i].topic)] = std::move(*wanted);
   }
   return out;
 }
@@ -252,7 +266,11 @@ int32_t tenon_consumer_subscribe(tenon_consumer* consumer,
     if (wanted == nullptr) {
       return c::failed(Errc::kInvalidArgument, "tenon_consumer_subscribe: subscription is NULL");
     }
-    const auto r = consumer->consumer.subscribe(c::text(wanted->topic), c::subscription(*wanted));
+    auto what = c::subscription(*wanted);
+    if (!what) {
+      return c::failed(what.error());
+    }
+    const auto r = consumer->consumer.subscribe(c::text(wanted->topic), std::move(*what));
     return r ? 0 : c::failed(r.error());
   });
 }

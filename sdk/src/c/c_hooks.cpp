@@ -113,12 +113,12 @@ Result<void> add_hook(const tenon_send_hook* in, std::vector<SendHook>& out) {
   if (!adopt(in, to)) {
     return Error{Errc::kInvalidArgument, -1, "options.hook.size is wrong"};
   }
-  if (to.properties != nullptr) {
-    out.push_back(property_hook([to](const Message& message, AddedProperties& add) {
-      to.properties(to.arg, Shown(message).get(), add_property, &add);
-    }));
-  }
   SendHook hook;
+  if (to.properties != nullptr) {
+    hook.properties = [to](const Message& message, AddedProperties& add) {
+      to.properties(to.arg, Shown(message).get(), add_property, &add);
+    };
+  }
   if (to.check != nullptr) {
     hook.check = [to](const Message& message) { return ask(to, message); };
   }

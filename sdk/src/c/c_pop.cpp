@@ -35,11 +35,10 @@ int32_t tenon_pop_open(tenon_client* client,
                                 .start = *start,
                                 .fifo = in.fifo != 0};
     c::set(settings.invisible, in.invisible_ms);
-    std::vector<ConsumeHook> hooks;
-    if (auto r = c::add_hook(in.hook, hooks); !r) {
+    if (auto r = c::add_hook(in.hook, settings.hooks); !r) {
       return c::failed(r.error());
     }
-    auto consumer = PopConsumer::open(client->client, std::move(settings), std::move(hooks));
+    auto consumer = PopConsumer::open(client->client, std::move(settings));
     if (!consumer) {
       return c::failed(consumer.error());
     }

@@ -86,7 +86,7 @@ void set(To& to, From from) {
   }
 }
 
-Subscription subscription(const tenon_subscription& in);
+Result<Subscription> subscription(const tenon_subscription& in);
 Result<std::map<std::string, Subscription>> subscriptions(const tenon_subscription* first,
                                                           std::size_t count);
 Result<StartPosition> start_position(std::int32_t start, std::int64_t start_ms);

@@ -105,16 +105,10 @@ void QueueState::advance(std::int64_t offset) noexcept {
 
 tenon::Result<proto::SubscriptionData> subscription_data(std::string_view topic,
                                                          const Subscription& what) {
-  const std::string_view text = what.expression;
-  if (what.kind != FilterKind::kTyped) {
-    return proto::build_subscription(topic, text, what.kind == FilterKind::kTag ? "TAG" : "SQL92");
+  if (what.kind.empty()) {
+    return tenon::Error{tenon::Errc::kInvalid, "the kind of a subscription must not be empty"};
   }
-  const std::size_t colon = text.find(':');
-  if (colon == 0 || colon == std::string_view::npos) {
-    return tenon::Error{tenon::Errc::kInvalid,
-                        "a typed expression is TYPE:text, not \"" + what.expression + "\""};
-  }
-  return proto::build_subscription(topic, text.substr(colon + 1), text.substr(0, colon));
+  return proto::build_subscription(topic, what.expression, what.kind);
 }
 
 void filter_by_tag(const std::vector<std::string>& tags, std::vector<MessageView>& messages) {
@@ -502,7 +496,7 @@ proto::ConsumerData ConsumerCore::heartbeat_data() const {
   data.consume_from_where = proto::ConsumeFromWhere::kLastOffset;
   if (std::holds_alternative<FromFirst>(options_.start)) {
     data.consume_from_where = proto::ConsumeFromWhere::kFirstOffset;
-  } else if (std::holds_alternative<FromTime>(options_.start)) {
+  } else if (starts_at_time()) {
     data.consume_from_where = proto::ConsumeFromWhere::kTimestamp;
   }
   for (const SubscriptionPtr& s : subscriptions()) {

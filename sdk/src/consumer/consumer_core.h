@@ -85,9 +85,6 @@ struct SubscriptionState {
 tenon::Result<proto::SubscriptionData> subscription_data(std::string_view topic,
                                                          const Subscription& what);
 
-/// Whether it is a FromEnd.
-bool starts_at_end(const StartPosition& start) noexcept;
-
 /// Drops messages whose tag only has the same hash as a subscribed one (spec: client §5.3).
 void filter_by_tag(const std::vector<std::string>& tags, std::vector<MessageView>& messages);
 
@@ -209,6 +206,7 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   void commit_ends(const std::string& topic);
   std::optional<std::int64_t> commit_end(const Queue& queue);
   std::optional<std::int64_t> start_offset(const Queue& queue, QueueState& state);
+  bool starts_at_time() const noexcept;
   std::optional<std::int64_t> stored_offset(const Queue& queue, bool& is_new);
   std::optional<std::int64_t> ask_offset(proto::RequestCode::Value code,
                                          const Queue& queue,

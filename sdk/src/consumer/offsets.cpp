@@ -103,11 +103,6 @@ class OffsetCommits : public std::enable_shared_from_this<OffsetCommits> {
 
 }  // namespace
 
-bool starts_at_end(const StartPosition& start) noexcept {
-  const auto* time = std::get_if<FromTime>(&start);
-  return time != nullptr && time->when == FromEnd().when;
-}
-
 /// For a queue that was just given up. Trap: the offset is not read back, because a pull or a commit
 /// that was on its way with the old one may reach the broker later.
 void ConsumerCore::restart_at(const Queue& queue, std::int64_t offset) {
@@ -117,7 +112,7 @@ void ConsumerCore::restart_at(const Queue& queue, std::int64_t offset) {
 
 /// Fixes where a FromEnd starts in all queues, for every member and for the next start as well.
 void ConsumerCore::commit_ends(const std::string& topic) {
-  if (!starts_at_end(options_.start) || is_retry_topic(topic)) {
+  if (!std::holds_alternative<FromEnd>(options_.start) || is_retry_topic(topic)) {
     return;
   }
   {
@@ -179,21 +174,26 @@ std::optional<std::int64_t> ConsumerCore::start_offset(const Queue& queue, Queue
   if (std::holds_alternative<FromFirst>(options_.start)) {
     return 0;
   }
-  const bool from_last = std::holds_alternative<FromLast>(options_.start);
-  if (is_retry_topic(queue.topic) && (from_last || starts_at_end(options_.start))) {
-    return 0;
+  const auto* const time = std::get_if<FromTime>(&options_.start);
+  if (is_retry_topic(queue.topic)) {
+    return time != nullptr ? ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0) : 0;
   }
-  if (from_last || is_retry_topic(queue.topic)) {
-    return ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0);
-  }
-  if (starts_at_end(options_.start)) {
+  if (std::holds_alternative<FromEnd>(options_.start)) {
     return commit_end(queue);
   }
-  const auto when = std::get<FromTime>(options_.start).when;
+  if (time == nullptr) {
+    return ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0);
+  }
   return ask_offset(
       proto::RequestCode::kSearchOffsetByTimestamp,
       queue,
-      std::chrono::duration_cast<std::chrono::milliseconds>(when.time_since_epoch()).count());
+      std::chrono::duration_cast<std::chrono::milliseconds>(time->when.time_since_epoch()).count());
+}
+
+/// Whether a new group starts at a point in time, and not where a broker would put it.
+bool ConsumerCore::starts_at_time() const noexcept {
+  return std::holds_alternative<FromTime>(options_.start) ||
+         std::holds_alternative<FromEnd>(options_.start);
 }
 
 std::optional<std::int64_t> ConsumerCore::stored_offset(const Queue& queue, bool& is_new) {
@@ -209,7 +209,7 @@ std::optional<std::int64_t> ConsumerCore::stored_offset(const Queue& queue, bool
   proto::Command c =
       offset_request(proto::RequestCode::kQueryConsumerOffset, options_.group, queue);
   // Otherwise a broker answers 0 for a new group. That is right for retries, which are all wanted.
-  if (std::holds_alternative<FromTime>(options_.start) && !is_retry_topic(queue.topic)) {
+  if (starts_at_time() && !is_retry_topic(queue.topic)) {
     c.set("setZeroIfNotFound", std::string_view("false"));
   }
   auto answer = client_.calls().ask(address, std::move(c), kOffsetTimeout);

@@ -19,7 +19,7 @@ Result<void> check_pop_options(const PopConsumerOptions& o) {
   if (o.invisible.count() < 1 || o.invisible > detail::kInvisibleMax) {
     return make_error(Errc::kInvalidArgument, "invisible must be 1 ms to 12 h");
   }
-  if (std::holds_alternative<FromTime>(o.start)) {
+  if (!std::holds_alternative<FromLast>(o.start) && !std::holds_alternative<FromFirst>(o.start)) {
     return make_error(Errc::kInvalidArgument,
                       "start must be the first or the last message; for a time, reset the group");
   }
@@ -41,17 +41,11 @@ Result<std::vector<Delivery>> checked_receive(detail::PopCore& core, ReceiveOpti
 }  // namespace
 
 Result<PopConsumer> PopConsumer::open(Client& client, PopConsumerOptions options) {
-  return open(client, std::move(options), {});
-}
-
-Result<PopConsumer> PopConsumer::open(Client& client,
-                                      PopConsumerOptions options,
-                                      std::vector<ConsumeHook> hooks) {
   options.group = client.core_->names().wrap(options.group);
   if (auto r = check_pop_options(options); !r) {
     return std::move(r).error();
   }
-  auto core = detail::PopCore::create(*client.core_, std::move(options), std::move(hooks));
+  auto core = detail::PopCore::create(*client.core_, std::move(options));
   if (!core) {
     return std::move(core).error();
   }

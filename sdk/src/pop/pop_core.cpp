@@ -57,15 +57,12 @@ bool is_transient(const Error& error) {
 
 }  // namespace
 
-PopCore::PopCore(ClientCore& client, PopConsumerOptions options, std::vector<ConsumeHook> hooks)
+PopCore::PopCore(ClientCore& client, PopConsumerOptions options)
     : client_(client),
-      options_(std::move(options)),
-      hooks_(std::move(hooks)) {}
+      options_(std::move(options)) {}
 
-Result<std::shared_ptr<PopCore>> PopCore::create(ClientCore& client,
-                                                 PopConsumerOptions options,
-                                                 std::vector<ConsumeHook> hooks) {
-  auto core = std::make_shared<PopCore>(client, std::move(options), std::move(hooks));
+Result<std::shared_ptr<PopCore>> PopCore::create(ClientCore& client, PopConsumerOptions options) {
+  auto core = std::make_shared<PopCore>(client, std::move(options));
   for (const auto& [topic, subscription] : core->options_.subscriptions) {
     if (auto r = core->add_topic(client.names().wrap(topic), subscription); !r) {
       return std::move(r).error();
@@ -312,7 +309,7 @@ std::vector<Delivery> PopCore::wanted_of(const Source& source, proto::Command re
   const auto& tags = source.wanted.tags;
   const auto others = std::stable_partition(all.begin(), all.end(), [&](const Delivery& delivery) {
     return (tags.empty() || tags.contains(std::string(delivery.message.tag()))) &&
-           is_wanted(hooks_, delivery.message);
+           is_wanted(options_.hooks, delivery.message);
   });
   if (auto r = acknowledge(client_, group(), {others, all.end()}); !r) {
     log_debug("sdk", "unwanted messages come again reason=\"{}\"", r.error().text());
@@ -326,8 +323,8 @@ void PopCore::show_to_hooks(const std::vector<Delivery>& deliveries) const {
   for (const Delivery& delivery : deliveries) {
     const Queue queue = delivery.message.queue();
     const ConsumeCall call{shown_group, queue, {&delivery.message, 1}};
-    call_before_hooks(hooks_, call);
-    call_after_hooks(hooks_, call, {.done = 1});
+    call_before_hooks(options_.hooks, call);
+    call_after_hooks(options_.hooks, call, {.done = 1});
   }
 }
 
@@ -358,7 +355,7 @@ Result<std::vector<Delivery>> PopCore::pop(std::unique_lock<std::mutex>& lock,
   if (response) {
     deliveries = wanted_of(source, std::move(*response));
   }
-  if (!hooks_.empty()) {
+  if (!options_.hooks.empty()) {
     show_to_hooks(deliveries);
   }
   lock.lock();

@@ -26,10 +26,8 @@ namespace tenon::sdk::detail {
 class PopCore : public std::enable_shared_from_this<PopCore> {
  public:
   /// Joins the group. @param options  checked
-  static Result<std::shared_ptr<PopCore>> create(ClientCore& client,
-                                                 PopConsumerOptions options,
-                                                 std::vector<ConsumeHook> hooks = {});
-  PopCore(ClientCore& client, PopConsumerOptions options, std::vector<ConsumeHook> hooks);
+  static Result<std::shared_ptr<PopCore>> create(ClientCore& client, PopConsumerOptions options);
+  PopCore(ClientCore& client, PopConsumerOptions options);
 
   const std::string& group() const noexcept { return options_.group; }
   Result<std::vector<Delivery>> receive(const ReceiveOptions& options);
@@ -86,7 +84,6 @@ class PopCore : public std::enable_shared_from_this<PopCore> {
 
   ClientCore& client_;
   const PopConsumerOptions options_;
-  const std::vector<ConsumeHook> hooks_;
   std::mutex mutex_{};
   std::condition_variable_any changed_{};
   std::uint64_t changes_ = 0;

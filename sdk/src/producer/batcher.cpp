@@ -36,7 +36,9 @@ Batcher::Batcher(ProducerCore& core, const AutoBatchOptions& options)
       grown_bytes_(options.max_bytes < AutoBatchOptions().max_bytes
                        ? 0
                        : std::min(kBatchMaxBytes, core.options_.max_body_bytes)),
-      linger_ns_(nanoseconds_of(options.linger)) {}
+      linger_ns_(nanoseconds_of(options.linger)),
+      requests_per_queue_(options.requests_per_queue),
+      codec_(options.codec) {}
 
 Result<void> Batcher::check(const AutoBatchOptions& options, const ProducerOptions& producer) {
   if (options.max_bytes == 0 || options.max_bytes > kBatchMaxBytes) {
@@ -46,6 +48,12 @@ Result<void> Batcher::check(const AutoBatchOptions& options, const ProducerOptio
   if (options.linger.count() < 0 || options.linger >= producer.send_timeout) {
     return make_error(Errc::kInvalidArgument,
                       "linger must not be negative and must be shorter than send_timeout");
+  }
+  if (options.codec > BatchCodec::kZstd) {
+    return make_error(Errc::kInvalidArgument, "codec must be kNone, kLz4 or kZstd");
+  }
+  if (options.requests_per_queue < 1 || options.requests_per_queue > 64) {
+    return make_error(Errc::kInvalidArgument, "requests_per_queue must be 1 to 64");
   }
   return {};
 }

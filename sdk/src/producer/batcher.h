@@ -79,8 +79,7 @@ class Batcher {
   /// The request of the line has ended.
   void vacate(SendLine& line);
   void on_slot(const TopicSlotPtr& slot);
-  void set_requests_per_queue(std::size_t requests);
-  void set_codec(proto::BatchCodec codec) noexcept { codec_.store(codec); }
+  void set_codec(BatchCodec codec) noexcept { codec_.store(codec); }
   /// Nothing lingers between these two.
   void begin_flush();
   void end_flush();
@@ -140,7 +139,8 @@ class Batcher {
   const std::size_t max_bytes_;
   const std::size_t grown_bytes_;  ///< 0: batches do not grow
   const std::uint64_t linger_ns_;
-  std::atomic<proto::BatchCodec> codec_{proto::BatchCodec::kNone};
+  const std::size_t requests_per_queue_;
+  std::atomic<BatchCodec> codec_;
   const std::shared_ptr<BatchPool> pool_ = std::make_shared<BatchPool>();
   std::mutex mutex_;
   // The monotonic clock is read once in each millisecond of the wall clock, and for each batch.
@@ -150,7 +150,6 @@ class Batcher {
   std::pair<const std::string, Topic>* recent_ = nullptr;  ///< of the last add()
   std::uint64_t wake_ns_ = kNever;                         ///< when the timer comes
   int flushing_ = 0;
-  std::size_t requests_per_queue_ = 1;
   std::string properties_;  ///< of the message in add()
 };
 

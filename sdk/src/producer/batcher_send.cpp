@@ -63,11 +63,6 @@ struct Batcher::Delivery {
 
 thread_local Batcher::Delivery* Batcher::Delivery::top = nullptr;
 
-void Batcher::set_requests_per_queue(std::size_t requests) {
-  const std::scoped_lock lock(mutex_);
-  requests_per_queue_ = requests;
-}
-
 /// Of the first batch that waits.
 bool Batcher::may_overtake(const SendLine& line) const noexcept {
   const std::shared_ptr<AutoBatch>& batch = line.waiting.front().batch;
@@ -170,7 +165,10 @@ void Batcher::launch(SendLine& line, const std::shared_ptr<AutoBatch>& batch, bo
   if (op->header.batch) {
     put_property(op->properties, proto::prop::kWait, batch->kind.wait_store_ok ? "true" : "false");
     if (packs && batch->kind.sys_flag == 0) {
-      const proto::BatchCodec codec = codec_.load();
+      static_assert(
+          static_cast<int>(BatchCodec::kLz4) == static_cast<int>(proto::BatchCodec::kLz4) &&
+          static_cast<int>(BatchCodec::kZstd) == static_cast<int>(proto::BatchCodec::kZstd));
+      const auto codec = static_cast<proto::BatchCodec>(codec_.load());
       op->header.codec = proto::compress_batch(batch->entries(), codec, op->body)
                              ? codec
                              : proto::BatchCodec::kNone;

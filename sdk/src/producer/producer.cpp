@@ -144,23 +144,12 @@ Result<void> Producer::set_selector(const std::string& selector, const std::stri
   return core_->set_selector(selector, options);
 }
 
-Result<void> Producer::set_requests_per_queue(std::size_t requests) {
-  if (core_->batcher() == nullptr || requests < 1 || requests > 64) {
-    return make_error(Errc::kInvalidArgument,
-                      "requests per queue must be 1 to 64, and need automatic batching");
-  }
-  core_->batcher()->set_requests_per_queue(requests);
-  return {};
-}
-
 Result<void> Producer::compress_batches(BatchCodec codec) {
   if (core_->batcher() == nullptr || codec > BatchCodec::kZstd) {
     return make_error(Errc::kInvalidArgument,
                       "compressed batches need automatic batching, and a known codec");
   }
-  static_assert(static_cast<int>(BatchCodec::kLz4) == static_cast<int>(proto::BatchCodec::kLz4) &&
-                static_cast<int>(BatchCodec::kZstd) == static_cast<int>(proto::BatchCodec::kZstd));
-  core_->batcher()->set_codec(static_cast<proto::BatchCodec>(codec));
+  core_->batcher()->set_codec(codec);
   return {};
 }
 

@@ -151,7 +151,6 @@ ProducerCore::ProducerCore(ClientCore& client, ProducerOptions options)
       shown_group_(names_.unwrap(options_.group)),
       lane_(client.next_lane()),
       tracer_(is_internal_group(options_.group) ? nullptr : client.tracer()),
-      property_hooks_(property_hooks_of(options_.hooks)),
       observed_(tracer_ != nullptr || !options_.hooks.empty()) {}
 
 bool ProducerCore::is_internal() const noexcept {

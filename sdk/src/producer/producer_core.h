@@ -183,7 +183,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   bool follow_master(SendOp* op, const Error& error);
 
   // send_hooks.cpp
-  static std::vector<AddProperties> property_hooks_of(const std::vector<SendHook>& hooks);
+  bool adds_properties() const noexcept;
   void add_properties(Message& message) const;
   Result<void> check_hooks(const Message& message) const;
   /// @param prepared  add_properties() has seen it
@@ -259,8 +259,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   std::atomic<std::uint64_t> inside_{0};  ///< threads: see Inside, and producer_end.cpp
   std::mutex posted_mutex_;
   std::deque<Function<void()>> posted_;  ///< callbacks that the executor has not begun
-  const std::vector<AddProperties> property_hooks_;
-  std::atomic<bool> observed_;  ///< by hooks, the trace or the counters
+  std::atomic<bool> observed_;           ///< by hooks, the trace or the counters
   std::atomic<bool> counting_{false};
   SendCounters counters_;
 };

@@ -103,7 +103,7 @@ void ProducerCore::start_batch(std::span<const Message> messages,
                                SendForm form,
                                std::vector<Receipt>* sent) {
   std::vector<Message> copies;
-  if (!property_hooks_.empty()) {
+  if (adds_properties()) {
     copies.assign(messages.begin(), messages.end());
     std::ranges::for_each(copies, [this](Message& m) { add_properties(m); });
     messages = copies;

@@ -13,12 +13,6 @@
 namespace tenon::sdk::detail {
 namespace {
 
-/// SendHook's layout is released, so this travels in its `check`, where producers find it.
-struct PropertyHook {
-  AddProperties add;
-  Result<void> operator()(const Message& /*message*/) const { return {}; }
-};
-
 std::string_view send_property(std::string_view properties, std::string_view name) {
   return proto::find_property(properties, name).value_or(std::string_view());
 }
@@ -50,21 +44,19 @@ std::size_t sent_body_bytes(const SendOp& op, std::size_t index) {
 
 }  // namespace
 
-std::vector<AddProperties> ProducerCore::property_hooks_of(const std::vector<SendHook>& hooks) {
-  std::vector<AddProperties> out;
-  for (const SendHook& hook : hooks) {
-    if (const auto* found = hook.check.target<PropertyHook>(); found != nullptr && found->add) {
-      out.push_back(found->add);
-    }
-  }
-  return out;
+bool ProducerCore::adds_properties() const noexcept {
+  return std::ranges::any_of(options_.hooks,
+                             [](const SendHook& hook) { return hook.properties != nullptr; });
 }
 
 void ProducerCore::add_properties(Message& message) const {
-  for (const AddProperties& hook : property_hooks_) {
+  for (const SendHook& hook : options_.hooks) {
+    if (!hook.properties) {
+      continue;
+    }
     guarded_hook([&] {
       std::map<std::string, std::string> added;
-      hook(message, added);
+      hook.properties(message, added);
       std::erase_if(added, [](const auto& property) { return is_blank(property.second); });
       message.properties.merge(added);
     });
@@ -72,7 +64,7 @@ void ProducerCore::add_properties(Message& message) const {
 }
 
 Result<void> ProducerCore::run_hooks(Message& message, bool prepared) const {
-  if (!prepared && !property_hooks_.empty()) {
+  if (!prepared && adds_properties()) {
     add_properties(message);
     if (auto r = check_message(message, options_.max_body_bytes); !r) {
       return r;
@@ -199,7 +191,3 @@ void ProducerCore::see_result(const SendOp& op,
 }
 
 }  // namespace tenon::sdk::detail
-
-tenon::sdk::SendHook tenon::sdk::property_hook(AddProperties add) {
-  return {.check = detail::PropertyHook{std::move(add)}};
-}

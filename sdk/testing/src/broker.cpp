@@ -287,10 +287,6 @@ class Broker::Parts {
   std::unique_ptr<broker::Broker> broker_{};
 };
 
-sdk::Result<Broker> Broker::start(BrokerOptions options) {
-  return start(std::move(options), {});
-}
-
 sdk::Result<Broker> Broker::start(BrokerOptions options, const std::vector<Plugin>& plugins) {
   auto parts = std::make_unique<Parts>(std::move(options));
   if (auto r = parts->prepare(plugins); !r) {

@@ -157,8 +157,7 @@ TEST_SUITE("own plug-ins") {
           std::string::npos);
     CHECK(reason(sdk::Subscription::of_type("XPATH", "/a")).find("of type XPATH") !=
           std::string::npos);
-    CHECK(reason(sdk::Subscription::of_type("", "/a")).find("TYPE:text") != std::string::npos);
-    CHECK(reason({"no type", sdk::FilterKind::kTyped}).find("TYPE:text") != std::string::npos);
+    CHECK(reason({.expression = "/a", .kind = ""}).find("must not be empty") != std::string::npos);
     CHECK(reason(sdk::Subscription::of_type("SQL92", "a > 1")) == "accepted");
   }
 
@@ -190,6 +189,14 @@ TEST_SUITE("own plug-ins") {
     send(R"({"at":"12"})");
     send(R"({"at":"12:30"})");
     CHECK(first_polled() == R"({"at":"12:30"})");
+  }
+
+  TEST_CASE_FIXTURE(CClient, "C: a typed expression without a type is rejected") {
+    for (const char* expression : {"no type", ":/a"}) {
+      wanted.expression = expression;
+      CHECK(tenon_pull_open(c_client, &pull_options, &pull) == TENON_CLIENT_INVALID_ARGUMENT);
+      CHECK(error_has("TYPE:text"));
+    }
   }
 
   TEST_CASE_FIXTURE(CClient, "C: allocator and selector get their options") {

@@ -207,9 +207,7 @@ TEST_CASE("without linger a lone send leaves at once, and others gather behind i
 TEST_CASE("several requests are under way to a queue if that is asked for, but not with a key") {
   for (const std::string_view key : {"", "k"}) {
     CAPTURE(key);
-    Site site({.max_bytes = 1'500});
-    CHECK_FALSE(site.producer->set_requests_per_queue(0));
-    REQUIRE(site.producer->set_requests_per_queue(3));
+    Site site({.max_bytes = 1'500, .requests_per_queue = 3});
     site.warm_up();
     site.broker.delay(300s);
     for (int i = 0; i < 10; ++i) {
@@ -542,6 +540,9 @@ TEST_CASE("options out of range are named") {
   CHECK(remark({.max_bytes = (1 << 20) + 1}).starts_with("max_bytes"));
   CHECK(remark({.linger = -1ms}).starts_with("linger"));
   CHECK(remark({.linger = 3s}).starts_with("linger"));
+  CHECK(remark({.codec = BatchCodec{3}}).starts_with("codec"));
+  CHECK(remark({.requests_per_queue = 0}).starts_with("requests_per_queue"));
+  CHECK(remark({.requests_per_queue = 65}).starts_with("requests_per_queue"));
 }
 
 TEST_CASE("the C interface batches and flushes") {

@@ -110,9 +110,8 @@ TEST_CASE("a compressed batch gives each message its receipt, and each is found 
                                     {BatchCodec::kZstd, "zstd"},
                                     {BatchCodec::kNone, "none"}}) {
     CAPTURE(name);
-    PackedSite site({.linger = 200s},
+    PackedSite site({.linger = 200s, .codec = codec},
                     codec == BatchCodec::kLz4 ? HeaderEncoding::kJson : HeaderEncoding::kBinary);
-    REQUIRE(site.producer.compress_batches(codec));
     site.warm_up("Packed");
     site.client.statistics();
     site.send("Packed", 300);

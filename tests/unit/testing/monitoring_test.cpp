@@ -333,6 +333,21 @@ TEST_SUITE("sdk/trace_context") {
     CHECK(calls.load() == 7);
   }
 
+  TEST_CASE("every check sees the properties of all hooks, its own included") {
+    Rig rig;
+    std::map<std::string, std::string> seen;
+    const SendHook both{.check =
+                            [&](const Message& m) {
+                              seen = m.properties;
+                              return Result<void>();
+                            },
+                        .properties = [](const Message&, auto& add) { add["own"] = "1"; }};
+    const SendHook later{.properties = [](const Message&, auto& add) { add["later"] = "2"; }};
+    auto producer = Producer::open(rig.client, {.group = "p", .hooks = {both, later}}).value();
+    producer.send(message("T")).value();
+    CHECK(seen == std::map<std::string, std::string>{{"later", "2"}, {"own", "1"}});
+  }
+
   TEST_CASE("a property hook cannot set a property of the system") {
     Rig rig;
     const SendHook hook = property_hook([](const Message&, auto& add) { add["UNIQ_KEY"] = "1"; });
@@ -356,7 +371,9 @@ TEST_SUITE("sdk/trace_context") {
             },
         .after = [&](const ConsumeCall&,
                      const ConsumeResult& r) { seen.push_back(std::to_string(r.done)); }};
-    auto consumer = PopConsumer::open(rig.client, member<PopConsumerOptions>(), {hook}).value();
+    auto options = member<PopConsumerOptions>();
+    options.hooks = {hook};
+    auto consumer = PopConsumer::open(rig.client, options).value();
     CHECK(consumer.receive().value().size() == 1);
     CHECK(seen == std::vector<std::string>{"c T wanted", "1"});
   }

@@ -300,17 +300,14 @@ sdk::Result<void> open_lanes(sdk::Client& client, const BenchSend& o, std::deque
     options.send_timeout = std::chrono::seconds(10);
     options.retries_async = 0;
     options.compression = sdk::Compression::kNone;
-    const sdk::AutoBatchOptions batching{o.batch_bytes, duration_of(o.linger)};
+    sdk::AutoBatchOptions batching{.max_bytes = o.batch_bytes, .linger = duration_of(o.linger)};
+    if (o.batch_codec != "none") {
+      batching.codec = o.batch_codec == "lz4" ? sdk::BatchCodec::kLz4 : sdk::BatchCodec::kZstd;
+    }
     auto producer = o.auto_batch ? sdk::Producer::open(client, options, batching)
                                  : sdk::Producer::open(client, options);
     if (!producer) {
       return std::move(producer).error();
-    }
-    if (o.batch_codec != "none") {
-      const auto codec = o.batch_codec == "lz4" ? sdk::BatchCodec::kLz4 : sdk::BatchCodec::kZstd;
-      if (auto set = producer->compress_batches(codec); !set) {
-        return set;
-      }
     }
     lanes.emplace_back(*std::move(producer), o, i);
   }

@@ -88,14 +88,6 @@ void check_may_consume(sdk::Client& client, const ConsumeCommand& o) {
   }
 }
 
-sdk::Subscription subscription_of(const FilterOptions& filter) {
-  if (filter.type == "TAG" || filter.type == "SQL92") {
-    return {filter.expression,
-            filter.type == "TAG" ? sdk::FilterKind::kTag : sdk::FilterKind::kSql92};
-  }
-  return sdk::Subscription::of_type(filter.type, filter.expression);
-}
-
 /// Another consumer group may have an application's members, with which all must agree.
 sdk::ClientOptions member_options(const ConsumeCommand& o) {
   sdk::ClientOptions options;
@@ -110,7 +102,7 @@ sdk::ClientOptions member_options(const ConsumeCommand& o) {
 sdk::PushConsumerOptions consumer_options(const ConsumeCommand& o) {
   sdk::PushConsumerOptions options;
   options.group = o.group;
-  options.subscriptions[o.topic] = subscription_of(o.filter);
+  options.subscriptions[o.topic] = {.expression = o.filter.expression, .kind = o.filter.type};
   if (o.filter.type == "TAG" && o.filter.expression.find(' ') != std::string::npos &&
       o.filter.expression.find_first_of("<=>'") != std::string::npos) {
     print_note(

@@ -14,6 +14,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace tenon::sdk {
 
@@ -36,9 +37,13 @@ struct SendAttempt {
   std::chrono::milliseconds cost{0};  ///< in `after`: since this attempt began
 };
 
-/// Hooks of a producer, called in the order of ProducerOptions::hooks. `check` and the first
-/// `before` run on the sending thread, everything else there or on an I/O thread: they must be quick
-/// and must not block.
+/// Puts properties for a message into `add`; a name that the message has already is left alone.
+/// One whose value is empty or blank is left out.
+using AddProperties = std::function<void(const Message&, std::map<std::string, std::string>& add)>;
+
+/// Hooks of a producer, called in the order of ProducerOptions::hooks. `properties`, `check` and the
+/// first `before` run on the sending thread, everything else there or on an I/O thread: they must be
+/// quick and must not block.
 struct SendHook {
   /// Before anything is sent. An error refuses the message: the send fails with it. So does an
   /// exception (kInvalidArgument).
@@ -47,15 +52,14 @@ struct SendHook {
   /// What came of the attempt; a retry may follow an error. One-way: that it was written. Not called
   /// for an attempt that was in flight when the producer was closed.
   std::function<void(const SendAttempt&, const Result<Receipt>&)> after{};
+  /// Once for each message, before the `check` of any hook: for a trace context, for example.
+  AddProperties properties{};
 };
 
-/// Puts properties for a message into `add`; a name that the message has already is left alone.
-/// One whose value is empty or blank is left out.
-using AddProperties = std::function<void(const Message&, std::map<std::string, std::string>& add)>;
-
-/// A hook that adds properties, such as a trace context. It runs once for each message, on the thread
-/// that calls the send and before every `check`. Do not replace the `check` of the result.
-TENON_SDK_API SendHook property_hook(AddProperties add);
+/// A hook that only adds properties.
+inline SendHook property_hook(AddProperties add) {
+  return {.properties = std::move(add)};
+}
 
 /// One listener call; of a pull consumer, one poll; of a POP consumer, one received message.
 struct ConsumeCall {

@@ -32,6 +32,9 @@ struct PopConsumerOptions {
   std::chrono::milliseconds invisible{30'000};
   /// A queue delivers nothing while earlier messages of it are invisible and not acknowledged.
   bool fifo = false;
+  /// They run in receive(), `before` and `after` once for each message. What a hook does not want is
+  /// acknowledged.
+  std::vector<ConsumeHook> hooks{};
 };
 
 struct ReceiveOptions {
@@ -56,11 +59,6 @@ class TENON_SDK_API PopConsumer {
  public:
   /// @return kInvalidArgument naming the option; kConflict if the group is open in this Client
   static Result<PopConsumer> open(Client& client, PopConsumerOptions options);
-  /// The same with hooks. They run in receive(), `before` and `after` once for each message. What a
-  /// hook does not want is acknowledged.
-  static Result<PopConsumer> open(Client& client,
-                                  PopConsumerOptions options,
-                                  std::vector<ConsumeHook> hooks);
 
   PopConsumer(PopConsumer&&) noexcept;
   PopConsumer& operator=(PopConsumer&&) noexcept;

@@ -70,6 +70,13 @@ struct AutoBatchOptions {
       64u * 1024;  ///< of a request's messages with their properties; up to 1 MiB
   /// How long a batch that is not full waits for more. 0: a send to an idle queue leaves at once.
   std::chrono::milliseconds linger{0};
+  /// Compresses each batch for a topic with batch.compression=true, which stores it so. A queue's
+  /// first batch, and those for other topics and brokers, stay uncompressed.
+  BatchCodec codec = BatchCodec::kNone;
+  /// So many requests may be under way to one queue, for messages that may go to any queue; 1 to 64.
+  /// More than one shorten their latency under replication, but a batch that is sent again can be
+  /// overtaken. Messages with a sharding key or a queue keep their order.
+  std::size_t requests_per_queue = 1;
 };
 
 /// Chooses a queue: gets the writable queues in the order all clients see (broker, then id) and
@@ -219,15 +226,8 @@ class TENON_SDK_API Producer {
   /// @return the errors of open(); the old selector stays then
   Result<void> set_selector(const std::string& selector, const std::string& options = {});
 
-  /// With automatic batching: lets so many requests be under way to one queue, for messages that may
-  /// go to any queue. That shortens their latency under replication, but a batch that is sent again
-  /// can be overtaken. Messages with a sharding key or a queue keep their order.
-  /// @param requests  1, the default, to 64. @return kInvalidArgument; also without batching
-  Result<void> set_requests_per_queue(std::size_t requests);
-
-  /// With automatic batching: compresses each batch for a topic with batch.compression=true, which
-  /// stores it so. A queue's first batch, and those for other topics and brokers, stay uncompressed.
-  /// @return kInvalidArgument without batching
+  /// Replaces AutoBatchOptions::codec while messages are sent.
+  /// @return kInvalidArgument without automatic batching
   Result<void> compress_batches(BatchCodec codec);
 
   /// Waits until nothing is in flight and the callbacks have run, at most so long, then closes. On the

@@ -39,24 +39,21 @@ struct FromTime {
 };
 /// At the end that the queue has when the consumer is opened or subscribes, which is committed at
 /// once. Queues that appear later start at their beginning. RocketMQ 4 brokers overrule it too.
-struct FromEnd : FromTime {
-  FromEnd() noexcept
-      : FromTime{std::chrono::system_clock::time_point::max()} {}
-};
-using StartPosition = std::variant<FromLast, FromFirst, FromTime>;
+struct FromEnd {};
+using StartPosition = std::variant<FromLast, FromFirst, FromTime, FromEnd>;
 
-enum class FilterKind : std::uint8_t {
-  kTag,
-  kSql92,
-  kTyped  ///< the expression is "TYPE:text", for the broker's filter plug-in that offers TYPE
+/// The languages of expressions that RocketMQ has. A broker's filter plug-ins may offer others.
+struct FilterKind {
+  static constexpr const char* kTag = "TAG";
+  static constexpr const char* kSql92 = "SQL92";
 };
 struct Subscription {
-  std::string expression = "*";  ///< "*", "a || b", or the SQL text
-  FilterKind kind = FilterKind::kTag;
+  std::string expression = "*";         ///< "*", "a || b", or a text in the language of `kind`
+  std::string kind = FilterKind::kTag;  ///< a FilterKind, or a type that a filter plug-in offers
 
-  /// An expression of any type that a filter plug-in offers: of_type("JSON", "/region=east").
+  /// From views, with the type first: of_type("JSON", "order.amount > 100").
   static Subscription of_type(std::string_view type, std::string_view text) {
-    return {std::string(type).append(1, ':').append(text), FilterKind::kTyped};
+    return {.expression = std::string(text), .kind = std::string(type)};
   }
 };
 

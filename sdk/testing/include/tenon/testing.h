@@ -86,10 +86,10 @@ struct Fault {
 class __attribute__((visibility("default"))) Broker {
  public:
   /// Serves when it returns, topics included.
-  /// @return kInvalidArgument naming the option, kInternal with the reason otherwise
-  static sdk::Result<Broker> start(BrokerOptions options = {});
-  /// The same with plug-ins. @return also kNotFound if one is not there
-  static sdk::Result<Broker> start(BrokerOptions options, const std::vector<Plugin>& plugins);
+  /// @return kInvalidArgument naming the option, kNotFound if a plug-in is not there, kInternal with
+  /// the reason otherwise
+  static sdk::Result<Broker> start(BrokerOptions options = {},
+                                   const std::vector<Plugin>& plugins = {});
   Broker(Broker&&) noexcept;
   Broker& operator=(Broker&&) noexcept;
   ~Broker();

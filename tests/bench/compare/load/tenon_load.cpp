@@ -16,24 +16,28 @@ T must(sdk::Result<T> result) {
   return std::move(result).value();
 }
 
+sdk::AutoBatchOptions batching_of(const load::Job& job) {
+  sdk::AutoBatchOptions batching{.max_bytes = job.batch_bytes,
+                                 .linger = std::chrono::milliseconds(job.linger_ms)};
+  if (job.codec != "none") {
+    batching.codec = job.codec == "lz4" ? sdk::BatchCodec::kLz4 : sdk::BatchCodec::kZstd;
+  }
+  if (const char* requests = std::getenv("REQUESTS_PER_QUEUE")) {
+    batching.requests_per_queue = std::stoul(requests);
+  }
+  return batching;
+}
+
 class Producer {
  public:
   Producer(const load::Job& job, load::Acks& acks)
       : topic_(job.topic),
         acks_(acks),
         client_(must(sdk::Client::connect({.name_servers = job.servers}))),
-        producer_(must(sdk::Producer::open(
-            client_,
-            {.send_timeout = load::kTimeout, .in_flight_max = SIZE_MAX},
-            {.max_bytes = job.batch_bytes, .linger = std::chrono::milliseconds(job.linger_ms)}))) {
-    if (job.codec != "none") {
-      must(producer_.compress_batches(job.codec == "lz4" ? sdk::BatchCodec::kLz4
-                                                         : sdk::BatchCodec::kZstd));
-    }
-    if (const char* requests = std::getenv("REQUESTS_PER_QUEUE")) {
-      must(producer_.set_requests_per_queue(std::stoul(requests)));
-    }
-  }
+        producer_(
+            must(sdk::Producer::open(client_,
+                                     {.send_timeout = load::kTimeout, .in_flight_max = SIZE_MAX},
+                                     batching_of(job)))) {}
 
   void send(std::string_view key, std::string_view body, std::uint64_t number) {
     producer_.async_send_ref({.topic = topic_, .body = body, .keys = key},
