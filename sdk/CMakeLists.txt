@@ -113,8 +113,9 @@ tenon_library(sdk_static LAYER 4
 set_source_files_properties(src/c/c_client.cpp PROPERTIES COMPILE_DEFINITIONS TENON_SDK_VERSION="${PROJECT_VERSION}")
 
 # libtenon.so: the same objects, everything hidden except the API, own SONAME.
+# Raise it when a C++ type or function of a release changes, and with it TENON_CXX in the version scripts and the Debian package's name.
+set(sdk_soversion 2)
 add_library(tenon_sdk SHARED src/client/version.cpp)
-add_library(tenon::sdk ALIAS tenon_sdk)
 # The names of the package, for projects that have the sources in them.
 add_library(tenon::client ALIAS tenon_sdk)
 add_library(tenon::client_static ALIAS tenon_sdk_static)
@@ -124,7 +125,7 @@ target_include_directories(tenon_sdk PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SO
 target_link_options(tenon_sdk PRIVATE LINKER:--version-script=${CMAKE_CURRENT_SOURCE_DIR}/libtenon.map)
 # A thread that waits for the resolver may outlive every client.
 target_link_options(tenon_sdk PRIVATE LINKER:-z,nodelete)
-set_target_properties(tenon_sdk PROPERTIES OUTPUT_NAME tenon VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}
+set_target_properties(tenon_sdk PROPERTIES OUTPUT_NAME tenon SOVERSION ${sdk_soversion}
   EXPORT_NAME client LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/libtenon.map LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib)
 get_target_property(sdk_headers tenon_sdk_static HEADER_SET_HEADERS)
 target_sources(tenon_sdk PUBLIC FILE_SET HEADERS BASE_DIRS include FILES ${sdk_headers})

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the Debian packages tenon, libtenon1 and libtenon-dev, and their debug symbols.
+# Builds the Debian packages tenon, libtenon2 and libtenon-dev, and their debug symbols.
 #
 #   configs/debian/build.sh                  installs the missing tools, builds the release, writes to build/release/packages
 #   configs/debian/build.sh BUILD [OUTPUT]   packs a finished CMake build; OUTPUT is BUILD/packages unless given
@@ -51,7 +51,7 @@ TENON_BUILD=$build TENON_LIBDIR=$(cached CMAKE_INSTALL_LIBDIR) dpkg-buildpackage
   { tail -n 30 "$work/log" >&2; fail "the packages could not be built"; }
 
 mkdir -p "$output"
-rm -f "$output"/{tenon,libtenon1}{,-dbgsym}_*.deb "$output"/libtenon-dev_*.deb
+rm -f "$output"/{tenon,libtenon2}{,-dbgsym}_*.deb "$output"/libtenon-dev_*.deb
 for package in "$work"/*.deb; do
   mv "$package" "$output"
   echo "$output/${package##*/}"

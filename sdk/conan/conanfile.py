@@ -71,7 +71,7 @@ class Tenon(ConanFile):
         source = os.path.join(self.source_folder, "tenon")
         copy(self, "LICENSE", source, os.path.join(self.package_folder, "licenses"))
         copy(self, "*.h", os.path.join(source, "sdk/include"), os.path.join(self.package_folder, "include"))
-        for name in ("libtenon.so", "libtenon.so." + self.version.split(".")[0], f"libtenon.so.{self.version}"):
+        for name in ("libtenon.so", "libtenon.so.2"):
             copy(self, name, os.path.join(built, "lib"), os.path.join(self.package_folder, "lib"))
 
     def package_info(self) -> None:

@@ -1,11 +1,11 @@
-"""libtenon for Python, by ctypes: a producer and a push consumer. Needs libtenon.so.1 where the loader finds it, or its path
+"""libtenon for Python, by ctypes: a producer and a push consumer. Needs libtenon.so.2 where the loader finds it, or its path
 in TENON_LIBRARY."""
 import ctypes
 import os
 from ctypes import (CFUNCTYPE, POINTER, Structure, byref, c_char_p, c_int32, c_int64, c_size_t, c_uint32, c_void_p,
                     create_string_buffer, string_at)
 
-_lib = ctypes.CDLL(os.environ.get("TENON_LIBRARY", "libtenon.so.1"))
+_lib = ctypes.CDLL(os.environ.get("TENON_LIBRARY", "libtenon.so.2"))
 
 
 class _Sized(Structure):

@@ -21,7 +21,7 @@ target_link_libraries(tenon_testing PUBLIC tenon_sdk
   PRIVATE ${testing_parts} tenon::plugin_static_store_memory tenon::plugin_static_store_file
     tenon::plugin_static_filter_sql92 tenon::plugin_static_txn_default ${testing_features})
 target_link_options(tenon_testing PRIVATE LINKER:--version-script=${CMAKE_CURRENT_SOURCE_DIR}/libtenon_testing.map LINKER:--exclude-libs,ALL)
-set_target_properties(tenon_testing PROPERTIES LINKER_LANGUAGE CXX VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}
+set_target_properties(tenon_testing PROPERTIES LINKER_LANGUAGE CXX SOVERSION ${sdk_soversion}
   EXPORT_NAME testing LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/libtenon_testing.map LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib)
 target_sources(tenon_testing PUBLIC FILE_SET HEADERS BASE_DIRS include FILES include/tenon/testing.h)
 install(TARGETS tenon_testing EXPORT tenonClientTargets

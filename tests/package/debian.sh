@@ -12,7 +12,7 @@ chmod 755 "$tmp"
 
 DPKG_DEB_COMPRESSOR_TYPE=gzip DPKG_DEB_COMPRESSOR_LEVEL=1 bash "$here/../../configs/debian/build.sh" "$1" "$tmp/packages"
 # Among its errors are unstripped binaries and missing dependencies.
-lintian --fail-on error "$tmp"/packages/{tenon,libtenon1,libtenon-dev}_*.deb
+lintian --fail-on error "$tmp"/packages/{tenon,libtenon2,libtenon-dev}_*.deb
 
 if [ -z "${TENON_DEBIAN_ROOT:-}" ]; then
   make_debian_root "$tmp/root"

@@ -64,7 +64,7 @@ asked_of_systemd() { # since the last call
   sed -nE 's/^(--[a-z]+ )*((try-restart|restart|start|stop|enable) .*tenon)/\2/p' systemctl.log | sort | xargs
   rm systemctl.log
 }
-servers=(/packages/tenon_*.deb /packages/libtenon1_*.deb)
+servers=(/packages/tenon_*.deb /packages/libtenon2_*.deb)
 
 echo "-- install"
 apt_get update

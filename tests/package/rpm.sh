@@ -24,7 +24,7 @@ expect "files that differ" "$(rpm --root "$root" --verify --nodeps tenon 2>&1)" 
 expect directories "$(in_debian_root "$root" stat -c '%U:%G %a' /etc/tenon /var/lib/tenon | xargs)" "root:tenon 750 tenon:tenon 750"
 
 # The licences are those of other libraries, and the rest is Debian's own paperwork.
-for deb in "$packages"/{tenon,libtenon1,libtenon-dev}_*.deb; do dpkg-deb --extract "$deb" "$tmp/debs"; done
+for deb in "$packages"/{tenon,libtenon2,libtenon-dev}_*.deb; do dpkg-deb --extract "$deb" "$tmp/debs"; done
 lacking=$(cd "$tmp/debs" && find . ! -type d | grep -vE '/licenses/|/(copyright|changelog[^/]*)$' | sed 's/\.gz$//' |
   while read -r file; do [ -e "$root/$file" ] || echo "$file"; done)
 expect "files of the debs that the rpm lacks" "$lacking" ""

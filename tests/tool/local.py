@@ -61,11 +61,11 @@ def plugin_path(ctx):
 def plugin_path_of_library(ctx):
     """The SDK looks beside its file, also when that was loaded by a relative name before a change of directory."""
     site, folder = Site(ctx), plant(ctx)
-    library = Path(cluster.BIN).parent / "lib/libtenon.so.1"
+    library = Path(cluster.BIN).parent / "lib/libtenon.so.2"
     script = f"""
 import os, sys
 from ctypes import *
-sdk = CDLL("./libtenon.so.1")
+sdk = CDLL("./libtenon.so.2")
 os.chdir(sys.argv[1])
 def options(*texts):  # the beginning of a struct that tells its size
     return (c_char_p * (1 + len(texts)))(8 * (1 + len(texts)), *texts)

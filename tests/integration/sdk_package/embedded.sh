@@ -40,7 +40,7 @@ if [ $# = 1 ]; then
   monitored "$1" "$out/monitor"
   quiet 60 cmake --install "$out" --prefix "$tmp/prefix"
   installed=$(cd "$tmp/prefix" && find . ! -type d | LC_ALL=C sort | xargs)
-  [[ $installed =~ ^\./lib/libtenon\.so\.1\ \./lib/libtenon\.so\.1[.0-9]+$ ]] || fail "the project installs: $installed"
+  [ "$installed" = ./lib/libtenon.so.2 ] || fail "the project installs: $installed"
   quiet 1500 ninja -C "$out" -j "${JOBS:-$(nproc)}" app_test
   quiet 120 "$out/app_test"
 fi

@@ -17,7 +17,7 @@ libdir=$(dirname "$(find "$prefix" -name libtenon.so)")
 
 # -- symbols
 pick() { grep "$@" || [ $? = 1 ]; } # to find nothing is no failure
-symbols() { nm -DC --defined-only "$1" | cut -d' ' -f3- | sed 's/@@.*//; s/^\(typeinfo\|typeinfo name\|vtable\|guard variable\) for //' | grep -vE '^TENON_(CXX_)?1(\.[0-9]+)?$' | sort -u; }
+symbols() { nm -DC --defined-only "$1" | cut -d' ' -f3- | sed 's/@@.*//; s/^\(typeinfo\|typeinfo name\|vtable\|guard variable\) for //' | grep -vE '^TENON_(CXX_2|1(\.[0-9]+)?)$' | sort -u; }
 odd=$(symbols "$libdir/libtenon.so" | pick -vE '^(tenon::sdk::|tenon_(admin|client|producer|consumer|delivery|pull|pop|popped|transaction)_[a-z_]+$)')
 [ -z "$odd" ] || fail "libtenon.so exports more than its API: $odd"
 odd=$(symbols "$libdir/libtenon_testing.so" | pick -vE '^tenon::testing::')
@@ -26,7 +26,7 @@ declared=$(grep -ohE '\btenon_(admin|client|producer|consumer|delivery|pull|pop|
 exported=$(nm -D --defined-only "$libdir/libtenon.so" | grep -oE 'tenon_[a-z_]+@@TENON_1(\.[0-9]+)?$' | sed 's/@@.*//' | sort -u)
 [ "$declared" = "$exported" ] || { diff <(echo "$declared") <(echo "$exported"); fail "C functions declared (<) and exported with a version (>) differ"; }
 for library in tenon tenon_testing; do
-  readelf -d "$libdir/lib$library.so" | grep -q "SONAME.*\[lib$library.so.1\]" || fail "SONAME of lib$library.so"
+  readelf -d "$libdir/lib$library.so" | grep -q "SONAME.*\[lib$library.so.2\]" || fail "SONAME of lib$library.so"
 done
 odd=$(nm -gC --defined-only "$libdir/libtenon.a" 2>/dev/null | grep -E ' [TDBR] ' | cut -d' ' -f3- | pick -vE '^(tenon::sdk::|tenon_(admin|client|producer|consumer|delivery|pull|pop|popped|transaction)_|(typeinfo|typeinfo name|vtable) for tenon::sdk::)')
 [ -z "$odd" ] || fail "libtenon.a shows more than its API: $odd"
