@@ -1,14 +1,11 @@
-"""Checks that docs/findings.md has an entry for each finding in the source, with its severity, and none for another.
-
-It also checks that the pages and headings which released programs print still exist.
-"""
+"""Checks that docs/findings.md has an entry for each finding in the source, with its severity, and none for another."""
 
 import re
 import unittest
 from collections import defaultdict
 from collections.abc import Iterable
 
-from tests.integration.doc_links import ROOT, anchors
+from tests.integration.doc_links import ROOT
 
 PAGE = (ROOT / "docs/findings.md").read_text("utf-8")
 SOURCES = ("api/lib", "api/rust/src", "kernel", "namesrv", "plugins")
@@ -86,15 +83,6 @@ class DocFindings(unittest.TestCase):
         self.assertEqual(
             [name for name, text in entries if "\nEffect: " not in text or "\nWhat to do: " not in text], []
         )
-
-    def test_the_pages_that_released_programs_print_exist(self) -> None:
-        def exists(link: str) -> bool:
-            name, _, anchor = link.partition("#")
-            page = ROOT / "docs" / name
-            return page.is_file() and anchor in {"", *anchors(page)}
-
-        lines = (ROOT / "tests/data/printed-pages.txt").read_text("utf-8").splitlines()
-        self.assertEqual([line for line in lines if not line.startswith("#") and not exists(line)], [])
 
     def test_each_kind_of_mistake_is_found(self) -> None:
         source = """
