@@ -88,7 +88,6 @@ for group in "$@"; do
     [ ${#missing[@]} != "$before" ] || present=() ;;
   test)
     tool clang-19 clang-19; tool clang-format-19 clang-format-19; package libclang-rt-19-dev
-    package libsystemd-dev # The rolling upgrade builds release 1.4.0, which needs it.
     tool zsh zsh; tool groff groff-base; tool make make
     tool chromium chromium; tool chromedriver chromium-driver ;&
   basic-test)
@@ -120,7 +119,6 @@ for group in "$@"; do
   release)
     tool patchelf patchelf; tool buildah buildah; tool xz xz-utils; tool busybox busybox; tool rpmbuild rpm; tool gpg gnupg; needs_qemu=true ;;
   deb-test)
-    package prometheus-cpp-dev libsystemd-dev # The chart is upgraded from release 1.1.0, which needs them.
     package debootstrap lintian iproute2; python_with_venv; needs_release_tools=true ;;
   *) echo "install_packages.sh: unknown group '$group'; run it without one for the list" >&2; exit 2 ;;
   esac

@@ -2,7 +2,7 @@
 # Builds a release from a finished build and tries it: the archive in an empty Debian 13, then image, Compose file and chart.
 #   release.sh BUILD_DIR [CASE...]    with cases, only these of containers.py
 # TENON_PACKAGES names a release that is built already, and TENON_OTHER_ROOT an empty system that is there already.
-# The chart is upgraded from the release in TENON_PREVIOUS_PACKAGES, by default from the latest in the git history and from 1.1.0.
+# The chart is upgraded from the release in TENON_PREVIOUS_PACKAGES, by default from the latest in the git history.
 set -euo pipefail
 here=$(realpath "$(dirname "$0")")
 PATH=$PATH:${XDG_CACHE_HOME:-$HOME/.cache}/tenon/kubernetes/bin
@@ -36,9 +36,5 @@ bash "$here/kubernetes/with_node.sh" true || exit $(($? == 77 ? 0 : 1))
 if [ -z "${TENON_PREVIOUS_PACKAGES:-}" ]; then
   export TENON_PREVIOUS_PACKAGES=$tmp/previous
   python3 -B "$here/../compat/releases.py" "$1" "$TENON_PREVIOUS_PACKAGES"
-  # The chart takes steps of its own in the upgrade from 1.1.0.
-  python3 -B "$here/../compat/releases.py" "$1" "$tmp/1.1.0" 1.1.0
-  TENON_PREVIOUS_PACKAGES=$tmp/1.1.0 TENON_STEPS='' \
-    python3 -B -m tests.package.kubernetes.chart --bin "$tmp/any where/bin" scenario held-back rollback
 fi
 python3 -B -m tests.package.kubernetes.chart --bin "$tmp/any where/bin"

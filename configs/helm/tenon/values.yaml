@@ -23,9 +23,6 @@ namesrv:
   minReadySeconds: 35
   # RollingUpdate, or OnDelete: an upgrade restarts no pod, and one that you delete comes back upgraded.
   updateStrategy: RollingUpdate
-  # In the upgrade from the 1.1.0 chart, hooks run a name server that answers in place of the old ones. That takes room for two more
-  # name servers, so the default is false if antiAffinity is required.
-  # standIn: true
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   # required: each pod on a node of its own. preferred: where possible.

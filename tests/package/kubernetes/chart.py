@@ -25,8 +25,6 @@ from tests.package.probes import eventually, responds, round_trip, route, speaks
 
 HERE = Path(__file__).resolve().parent
 PREVIOUS = os.environ.get("TENON_PREVIOUS_PACKAGES")
-# Only the name servers of that chart need a stand-in while they are replaced.
-FROM_1_1 = bool(PREVIOUS) and Path(PREVIOUS, "tenon-1.1.0.tgz").exists()
 
 
 def current():
@@ -45,27 +43,12 @@ def upgrade(mq, _):
     assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 2}
 
 
-def upgrade_from_1_1(mq, _):
-    """An attempt with a missing image stops no pod. The upgrade leaves a further name server, which goes with the
-    next."""
-    before = mq.uids()
-    failed = mq.helm("image.tag=missing", "--timeout=10s", to=current())
-    assert "pre-upgrade" in failed.stderr and before <= mq.uids(), failed.stderr
-    mq.upgrade()
-    assert not before & mq.uids() and not mq.items("jobs")
-    created = {name: pod["metadata"]["creationTimestamp"] for name, pod in mq.items("pods").items()}
-    assert created["mq-namesrv-0"] > created["mq-broker-a-0"], f"the brokers go first: {created}"
-    assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 3}
-    mq.upgrade()
-    assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 2}
-
-
 @case("scenario")
 def scenario(ctx):
     """Under load, no route request goes unanswered and nothing acknowledged is lost."""
     steps = {name: STEPS[name] for name in os.environ.get("TENON_STEPS", ",".join(STEPS)).split(",") if name}
     if PREVIOUS:
-        steps = {"upgrade": upgrade_from_1_1 if FROM_1_1 else upgrade, **steps}
+        steps = {"upgrade": upgrade, **steps}
     else:
         ctx.runner.result("scenario/upgrade", "SKIP", 0, "TENON_PREVIOUS_PACKAGES is not set")
     with Installation(ctx) as mq:
@@ -261,10 +244,7 @@ def rollback(ctx):
             "--secret-key",
             "123456789",
         )
-        mq.upgrade(*(["broker.stableAddresses=false"] if FROM_1_1 else []), to=current())
-        assert {
-            name for name, service in mq.items("services").items() if "tenon/lingers" in service["spec"]["selector"]
-        } == ({"mq-namesrv", "mq-namesrv-outside"} if FROM_1_1 else set())
+        mq.upgrade(to=current())
         round_trip("Upgraded", *server)
         run("helm", "-n", mq.namespace, "rollback", "mq", "1")
         mq.wait_rolled_out()
@@ -276,25 +256,6 @@ def rollback(ctx):
         assert "through Upgraded" in eventually("peek", "--topic", "Upgraded", *server)
 
 
-def held_back(ctx):
-    """Name servers of release 1.1.0 that OnDelete has kept get their stand-in when they are replaced."""
-    with Installation(ctx) as mq:
-        mq.upgrade(to=release(PREVIOUS))
-        before = mq.uids()
-        mq.upgrade(
-            "broker.updateStrategy=OnDelete",
-            "namesrv.updateStrategy=OnDelete",
-            "--server-side=false",
-            to=current(),
-            wait=False,
-        )
-        assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 2} and mq.uids() == before
-        mq.upgrade("namesrv.updateStrategy=RollingUpdate", wait=False)
-        assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 3}
-
-
-if FROM_1_1:
-    case("held-back")(held_back)
 if PREVIOUS:
     case("rollback")(rollback)
 
@@ -403,6 +364,7 @@ def values(_):
     )
     assert 'options.credentials = "role"' in role and role.count("serviceAccountName") == 1
     assert render("broker.podAnnotations=null").returncode == 0
+    assert render("namesrv.standIn=false").stdout == render().stdout, "--reuse-values can bring it"
     assert (
         "needs tls.secretName" in render("console.requireTls=true").stderr
         and "require_tls" not in render("tls.secretName=a").stdout

@@ -1,6 +1,7 @@
 {{/* Templates that take a "set" get a dictionary of: root; name, of the StatefulSet; component; values, those of namesrv or of a group. */}}
 
-{{/* A value that release 1.1.0 lacks needs its default in the template too, for `helm upgrade --reuse-values`. */}}
+{{/* With `helm upgrade --reuse-values`, an installation keeps the values of its first chart through every upgrade. So a value
+that any released chart lacks needs its default in the template too. */}}
 
 {{- define "tenon.any.host" -}}
 {{ if .Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}
@@ -52,9 +53,6 @@ spec:
   {{- end }}
   selector:
     {{- include "tenon.selector" . | nindent 4 }}
-    {{- if and .standIn (not .headless) }}
-    tenon/lingers: "true"
-    {{- end }}
   ports:
     - name: {{ .target }}
       port: {{ int .port }}
@@ -73,8 +71,7 @@ key = "/etc/tenon-tls/tls.key"
 {{- end }}
 {{- end }}
 
-{{/* All objects of a set. It also has: config, the text of its file; data, more for its ConfigMap; ports, by name; env, a list;
-and for _stand_in.tpl, standIn and replicas. */}}
+{{/* All objects of a set. It also has: config, the text of its file; data, more for its ConfigMap; ports, by name; env, a list. */}}
 {{- define "tenon.set" -}}
 {{- $broker := eq .component "broker" }}
 {{- if gt (len .name) 50 }}{{ fail (printf "%s is longer than 50 characters; shorten the name of the release or the group" .name) }}{{ end }}
@@ -113,7 +110,7 @@ metadata:
   annotations: {checksum/rollout: {{ quote $checksum }}}
 spec:
   serviceName: {{ .name }}-pods
-  replicas: {{ .replicas | default .values.replicas }}
+  replicas: {{ .values.replicas }}
   # No node of a group is ready before the others run. Upgrades still take one pod at a time.
   podManagementPolicy: Parallel
   updateStrategy: {type: {{ $strategy }}{{ if eq $strategy "OnDelete" }}, rollingUpdate: null{{ else }}, rollingUpdate: {partition: 0}{{ end }}}

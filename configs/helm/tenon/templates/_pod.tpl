@@ -50,9 +50,6 @@ securityContext:
 metadata:
   labels:
     {{- include "tenon.selector" . | nindent 4 }}
-    {{- if not $broker }}
-    tenon/lingers: "true"
-    {{- end }}
   annotations: {{ merge (dict "checksum/config" (sha256sum .config)) (.values.podAnnotations | default dict) | toJson }}
 spec:
   {{- include "tenon.pod.common" . | nindent 2 }}
@@ -81,9 +78,6 @@ spec:
       volumeMounts:
         - {name: data, mountPath: /var/lib/tenon}
         - {name: accounts, mountPath: /etc/tenon-accounts, readOnly: true}
-  {{- else if .standIn }}
-  initContainers:
-    {{- include "tenon.wait.for.old.brokers" . | nindent 4 }}
   {{- end }}
   containers:
     - name: {{ .component }}

@@ -18,7 +18,7 @@ down, and with podManagementPolicy Parallel it does not look at the lower ones. 
 {{- if $up }}{{ $ready = add1 $ready }}{{ $overlooked = $down }}{{ else }}{{ $down = append $down $name }}{{ end }}
 {{- end }}
 {{- if and $overlooked (ge $ready $needed) (le (sub $replicas (len $overlooked)) $needed) }}
-{{- fail (printf "%s is not ready, and this upgrade would stop a pod that %s cannot spare; nothing was changed. Repeat it when all are ready. If the upgrade is the remedy, add --set %s.updateStrategy=OnDelete (from the 1.1.0 chart with Helm 4, also --server-side=false) and delete that pod" (join " and " $overlooked) .name .component) }}
+{{- fail (printf "%s is not ready, and this upgrade would stop a pod that %s cannot spare; nothing was changed. Repeat it when all are ready. If the upgrade is the remedy, add --set %s.updateStrategy=OnDelete and delete that pod" (join " and " $overlooked) .name .component) }}
 {{- end }}
 {{- end }}
 

@@ -19,17 +19,12 @@ options.listen = "{{ include "tenon.any.host" . }}:5557"
 {{- if .Values.outside.enabled }}{{ $_ := set $ports "outside" 9877 }}{{ end }}
 {{- $names := list }}
 {{- range .Values.groups }}{{ $names = append $names .name }}{{ end }}
-{{- /* As variables, which an older image ignores; and by reference, so that a further broker group restarts no name server. */}}
+{{- /* By reference, so that a further broker group restarts no name server. */}}
 {{- $env := list
   (dict "name" "TENON_STARTUP__GRACE_MS" "value" (dig "graceSeconds" 90 .Values.namesrv | mul 1000 | toString))
-  (dict "name" "TENON_STARTUP__BROKER_GROUPS" "valueFrom" (dict "configMapKeyRef" (dict "name" (print .Release.Name "-namesrv") "key" "broker-groups" "optional" true))) }}
+  (dict "name" "TENON_STARTUP__BROKER_GROUPS" "valueFrom" (dict "configMapKeyRef" (dict "name" (print .Release.Name "-namesrv") "key" "broker-groups"))) }}
 {{- $set := dict "root" . "name" (print .Release.Name "-namesrv") "component" "namesrv" "values" .Values.namesrv "ports" $ports "config" (include "tenon.namesrv.toml" .)
   "env" $env "data" (dict "broker-groups" (toJson $names)) }}
-{{- $_ := merge $set (dict "groups" (toJson $names) "installed" (lookup "apps/v1" "StatefulSet" .Release.Namespace $set.name)) }}
-{{- if include "tenon.stand.in.needed" $set }}
-{{- $_ := merge $set (dict "standIn" true "replicas" (max .Values.namesrv.replicas (add1 $set.installed.spec.replicas))) }}
-{{- end }}
-{{- include "tenon.stand.in.hooks" $set }}
 {{- include "tenon.set" $set }}
 {{- include "tenon.service" (merge (dict "port" 9876 "target" "remoting") $set) }}
 {{- if .Values.outside.enabled }}
