@@ -52,7 +52,7 @@ def duplicate_client_id(ctx):
     harness.wait_for("the registration", site.namesrv.brokers)
 
     def told():
-        listed = next(g for g in web.api("groups")["groups"] if g["name"] == "G")
+        listed = next(g for g in web.v1("groups/list")["groups"] if g["group"] == "G")
         return (
             site.json("group", "show", "G")["duplicate_client_ids"],
             "Duplicate client id: several members have the client id pod@1" in site("group", "show", "G").out,

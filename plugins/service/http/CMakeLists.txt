@@ -45,7 +45,6 @@ tenon_library(service_http LAYER 5
     src/api_change.cpp
     src/api_lite.cpp
     src/api_accounts.cpp
-    src/api_unversioned.cpp
     src/http_server.cpp
     ${assets}
   ALONE ${assets})

@@ -167,14 +167,12 @@ def by_grpc(door, account, records):
 def by_http(door, account, records):
     for place, there in records.items():
         for route, arguments in {
-            "browse": {"topic": place},
             "v1/messages/browse": {"topic": place},
-            "find-key": {"topic": place, "key": "k"},
-            "find-id": {"id": there[0].msg_id},
             "v1/messages/get": {"broker": "broker-a", "offset_id": there[0].msg_id},
             "v1/messages/trace": {"key": there[0].msg_id},
         }.items():
             yield route, place, door.post(route, account, arguments).text
+        yield "by key", place, door.post("v1/messages/trace", account, {"topic": place, "key": "k"}).text
     for group in ("billing", "popping"):
         yield "dead letters", group, door.post("v1/dead-letters/list", account, {"group": group}).text
 

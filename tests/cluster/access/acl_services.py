@@ -31,7 +31,7 @@ ORDERS, BILLING = {"topic": "Orders"}, {"group": "billing"}
 def served_routes():
     """Read from the tables of the source, so that a new route cannot be missed."""
     return {
-        ("" if path.name == "api_unversioned.cpp" else "v1/") + name
+        "v1/" + name
         for path in SERVICES.glob("http/src/*.cpp")
         for name in re.findall(r'Endpoint\{\s*"([^"]+)"', path.read_text())
     }
@@ -53,9 +53,9 @@ def prepare(master, door):
     wait_for(
         "the door has it all",
         lambda: (
-            "private" in door.post("find-key", ADMIN, {**ORDERS, "key": "k"}).text
+            "private" in door.post("v1/messages/trace", ADMIN, {**ORDERS, "key": "k"}).text
             and door.call(remoting.GET_USER, {"username": "victim"}).body
-            and door.post("find-id", ADMIN, {"id": message_id}).status
+            and door.post("v1/messages/get", ADMIN, {"broker": "broker-a", "offset_id": message_id}).status
             == door.post("v1/groups/get", ADMIN, BILLING).status
             == 200
         ),
@@ -76,15 +76,10 @@ def routes(message_id):
     """{route: (who passes, arguments)}, with those last that remove something."""
     victim = {"user": "victim"}
     return {
-        **{route: (ACCOUNT, {}) for route in ("session", "v1/session")},
+        "v1/session": (ACCOUNT, {}),
         **{
             route: (READER, {})
             for route in (
-                "overview",
-                "cluster",
-                "topics",
-                "groups",
-                "plugins",
                 "v1/cluster/overview",
                 "v1/cluster/nodes",
                 "v1/cluster/releases",
@@ -98,12 +93,10 @@ def routes(message_id):
                 "v1/users/list",
             )
         },
-        **{route: (LOOKERS, ORDERS) for route in ("topic", "v1/topics/get", "v1/topics/storage")},
-        **{route: (LOOKERS, BILLING) for route in ("group", "v1/groups/get")},
+        **{route: (LOOKERS, ORDERS) for route in ("v1/topics/get", "v1/topics/storage")},
+        "v1/groups/get": (LOOKERS, BILLING),
         "v1/groups/settings": (READER, BILLING),
-        **{route: (SUPER | {"prefix"}, ORDERS) for route in ("browse", "v1/messages/browse")},
-        "find-key": (LOOKERS, {**ORDERS, "key": "k"}),
-        "find-id": (LOOKERS, {"id": message_id}),
+        "v1/messages/browse": (SUPER | {"prefix"}, ORDERS),
         "v1/messages/trace": (LOOKERS, {**ORDERS, "key": "k"}),
         "v1/messages/get": (LOOKERS, {"broker": "broker-a", "offset_id": message_id}),
         "v1/cluster/history": (READER, {}),
@@ -114,8 +107,7 @@ def routes(message_id):
         "v1/dead-letters/list": (SUPER, BILLING),
         "v1/users/rights": (READER, victim),
         "v1/users/explain": (READER, {**victim, "resource": "Topic:Orders", "action": "Pub"}),
-        **{route: (RIGHT, {**ORDERS, "body": "x"}) for route in ("send", "v1/messages/send")},
-        "reset": (RIGHT, {**ORDERS, **BILLING, "time": 0}),
+        "v1/messages/send": (RIGHT, {**ORDERS, "body": "x"}),
         "v1/groups/reset": (RIGHT, {**ORDERS, **BILLING, "to": "start"}),
         "v1/groups/skip": (RIGHT, {**ORDERS, **BILLING, "queue_id": 0}),
         "v1/lite-topics/list": (SUPER | {"prefix", "reader"}, {"topic": "Ordinal"}),
@@ -123,7 +115,6 @@ def routes(message_id):
             SUPER | {"prefix", "reader"},
             {"topic": "Ordinal", "lite_topics": ["a"]},
         ),  # who may look learns that there is none
-        "resend": (SUPER, {**BILLING, "queue": 0, "offset": 0}),
         **{
             f"v1/dead-letters/{verb}": (SUPER, {**BILLING, "all": True, "again": True})
             for verb in ("resend", "discard")
@@ -145,11 +136,8 @@ def check_http(master, door):
     assert set(table) == served_routes(), (
         f"served and not in this matrix, or the reverse: {set(table) ^ served_routes()}"
     )
-    wrong, nothing_to_do = (
-        [],
-        {"v1/cluster/forget", "v1/messages/recall", "v1/lite-topics/list", "v1/lite-topics/delete"}
-        | (set() if door is master else {"reset"}),
-    )
+    wrong = []
+    nothing_to_do = {"v1/cluster/forget", "v1/messages/recall", "v1/lite-topics/list", "v1/lite-topics/delete"}
     for route, (passing, arguments) in table.items():
         if route.startswith("v1/dead-letters/"):
             add_dead_letter(master, door)
@@ -232,7 +220,10 @@ def lone(ctx):
     broker = Served(ctx, harness.NameServer(ctx).start()).start()
     check_doors(ctx, broker, broker)
     done(broker.call(*guarded.user_request(remoting.CREATE_USER, "team:a%3A", password="p:w")))
-    assert [broker.post("session", (name, "p:w"), {}).status for name in ("team%3aa%253A", "team:a%3A")] == [200, 401]
+    assert [broker.post("v1/session", (name, "p:w"), {}).status for name in ("team%3aa%253A", "team:a%3A")] == [
+        200,
+        401,
+    ]
 
 
 @case("pair", full=True)

@@ -159,7 +159,7 @@ def console(ctx):
     web.broker.start()
     web.scrape()
     cap(web.broker)
-    port, post = int(web.address.split(":")[1]), b"POST /api/topic HTTP/1.1\r\nHost: localhost\r\n"
+    port, post = int(web.address.split(":")[1]), b"POST /api/v1/topics/get HTTP/1.1\r\nHost: localhost\r\n"
     announcing = post + b"Content-Length: %d\r\n" % MIB
     for data in (
         announcing + b"\r\nx",
@@ -172,7 +172,9 @@ def console(ctx):
         with crowd(port, data, 250):
             survives(
                 web.broker,
-                lambda: web.get("/healthz").status == 200 and web.post("topic", topic="x" * 900_000).status == 401,
+                lambda: (
+                    web.get("/healthz").status == 200 and web.post("v1/topics/get", topic="x" * 900_000).status == 401
+                ),
             )
     with crowd(port, b"GET /chart.min.js HTTP/1.1\r\nHost: localhost\r\n\r\n" * 50, 250):
         survives(web.broker, lambda: web.get("/healthz").status == 200)

@@ -99,11 +99,8 @@ def user_of_one_broker(ctx):
         == "delete its route to broker-a"
     )
     assert routed(namesrv, "Theirs") == routed(namesrv, "Shared") == ["broker-a2"]
-    for name in ("cluster", "v1/cluster/nodes"):
-        assert [["status" in node for node in a.api(name, user)["brokers"]] for user in (ADMIN, CLERK)] == [
-            [True, True],
-            [True, False],
-        ], name
+    told = [["status" in node for node in a.v1("cluster/nodes", user)["brokers"]] for user in (ADMIN, CLERK)]
+    assert told == [[True, True], [True, False]]
     assert a.v1("cluster/settings", ADMIN, node=b.broker.address)["settings"]
     assert "has admitted" in a.refusal(403, "cluster/settings", CLERK, node=b.broker.address)
 
@@ -252,7 +249,7 @@ def https_required(ctx):
     connection.request("GET", "/metrics", headers={"Authorization": f"Basic {basic}"})
     assert b"\ntenon_topic_messages{" in connection.getresponse().read()
 
-    assert "https://" in web.refusal(403, "session", ADMIN) and web.post("session", ADMIN).status == 403
+    assert "https://" in web.refusal(403, "session", ADMIN)
     assert [web.get(path).status for path in ("/healthz", "/readyz", "/metrics", "/main.js")] == [200, 200, 403, 403]
     assert web.get("/").headers["Location"] == f"https://{web.address}/"
 
@@ -322,7 +319,7 @@ def request_bodies(ctx):
         ("v1/dead-letters/discard", '{"group": "G", "all": true, "letters": "0"}', "must be an array"),
         ("v1/dead-letters/discard", '{"group": "G", "ids": ["a"], "until_ms": 1}', "only with all"),
         ("v1/messages/send", '{"topic": "Pay", "body": "é"}'.encode("latin-1"), "not UTF-8"),
-        ("send", '{"topic": "Pay", "body": "x", "dry_run": true}', "dry_run"),
+        ("v1/messages/send", '{"topic": "Pay", "body": "x", "dry_run": true}', "dry_run"),
     ):
         response = post(name, body)
         assert response.status == 400 and words in response.text, (body, response)

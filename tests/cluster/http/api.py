@@ -398,7 +398,7 @@ def dead_letters(ctx):
     assert web.v1("dead-letters/resend", group="Billing", letters=named("a1", "b2"))["count"] == 2
     again = web.v1("dead-letters/resend", group="Billing", letters=named("a1"), dry_run=True)
     assert again["steps"] == [] and "already" in again["warnings"][0]
-    web.api("resend", group="Billing", queue=0, offset=3)
+    web.v1("dead-letters/resend", group="Billing", letters=named("a3"))
     assert web.v1("dead-letters/discard", group="Billing", ids=["ID-b0"])["count"] == 1
     assert (
         site.json("dlq", "discard", "Billing", "--id", "ID-a0")["discarded"]

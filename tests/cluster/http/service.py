@@ -155,7 +155,7 @@ def odd_names(ctx):
     assert promtool("check", "metrics", stdin=m.text) == ""
     assert m.all("rocketmq_consumer_lag_messages", topic="Orders") == [9, 9]
     assert not m.all("tenon_consumer_queue_lag_messages")
-    assert len([g for g in web.api("groups")["groups"] if g["topics"] == ["Orders"]]) == 2
+    assert len([g for g in web.v1("groups/list")["groups"] if g["topics"] == ["Orders"]]) == 2
 
 
 @case("metrics-no-false-lag")
@@ -177,7 +177,7 @@ def no_false_lag(ctx):
         done(c.call(remoting.DELETE_GROUP, {"groupName": "Deleted"}))
         join(c, "a", "Broadcasts", "Orders", model="BROADCASTING")
         assert lagging() == {"Stopped"}
-        assert [g["name"] for g in web.api("groups")["groups"] if g["lag"]] == ["Stopped"]
+        assert [g["group"] for g in web.v1("groups/list")["groups"] if g["lag"]] == ["Stopped"]
         join(c, "a", "Deleted", "Orders")
         join(c, "a", "Broadcasts", "Orders")
         assert web.scrape().all("rocketmq_consumer_lag_messages", topic="Orders") == [9, 9, 9]
@@ -224,12 +224,12 @@ def pair(ctx):
     assert promtool("check", "metrics", stdin=m.text) == promtool("check", "metrics", stdin=s.text) == ""
 
     def roles():
-        return {b["address"]: b.get("status", {}).get("role") for b in slave.api("cluster")["brokers"]}
+        return {b["address"]: b.get("status", {}).get("role") for b in slave.v1("cluster/nodes")["brokers"]}
 
     wait_for("both roles", lambda: roles() == {master.broker.address: "master", slave.broker.address: "slave"})
     check_dashboard_and_alerts(ctx, {*m.series, *routes.scrape().series})
     namesrv.stop()
-    assert "error" in master.api("cluster")["name_servers"][0]
+    assert "error" in master.v1("cluster/nodes")["name_servers"][0]
 
 
 def check_dashboard_and_alerts(ctx, names):
@@ -304,7 +304,7 @@ def starting(ctx):
         silent.settimeout(HANG)
         with silent.accept()[0]:
             refused(web.get("/healthz"), 200, "ok")
-            for response in (web.get("/readyz"), web.get("/metrics"), web.post("overview")):
+            for response in (web.get("/readyz"), web.get("/metrics"), web.post("v1/cluster/overview")):
                 refused(response, 503, "starting")
     namesrv = harness.NameServer(ctx)
     namesrv.address = web.broker.config["broker"]["namesrv"][0]
@@ -337,17 +337,21 @@ def guards(ctx):
     ):
         for path in ("/", "/main.js", "/metrics"):
             refused(web.get(path, Host=host), 403, "hosts")
-        refused(web.post("overview", headers={"Host": host}), 403, "hosts")
+        refused(web.post("v1/cluster/overview", headers={"Host": host}), 403, "hosts")
     refused(web.get("/healthz", Host="other.example.org"), 200)
 
-    refused(web.post("session", headers={"Origin": f"http://{web.address}"}), 200)
-    refused(web.post("session", headers={"Origin": "https://console.example.org", "Host": "console.example.org"}), 200)
+    refused(web.post("v1/session", headers={"Origin": f"http://{web.address}"}), 200)
+    refused(
+        web.post("v1/session", headers={"Origin": "https://console.example.org", "Host": "console.example.org"}), 200
+    )
     for origin in ("http://other.example.org", "http://127.0.0.1:1", f"http://{web.address}.example.org", "null"):
-        refused(web.post("session", headers={"Origin": origin}), 403, "origin")
-        preflight = fetch(web.address, "/api/send", "OPTIONS", Origin=origin, Access_Control_Request_Method="POST")
+        refused(web.post("v1/session", headers={"Origin": origin}), 403, "origin")
+        preflight = fetch(
+            web.address, "/api/v1/messages/send", "OPTIONS", Origin=origin, Access_Control_Request_Method="POST"
+        )
         assert preflight.status == 403 and "Access-Control-Allow-Origin" not in preflight.headers
-    refused(web.post("session", headers={"Content_Type": "text/plain"}), 415)
-    refused(web.get("/api/session"), 405)
+    refused(web.post("v1/session", headers={"Content_Type": "text/plain"}), 415)
+    refused(web.get("/api/v1/session"), 405)
     page = web.get("/")
     assert (
         "default-src 'self'" in page.headers["Content-Security-Policy"]
@@ -358,9 +362,9 @@ def guards(ctx):
         give_up(c, "Billing", fill_orders(web, c)[0])
         commit(c, "Billing", "Orders", 0, 3)
     end = web.broker.end()
-    refused(web.post("send", topic="Orders", body="x"), 403, "read-only")
-    refused(web.post("resend", group="Billing", queue=0, offset=0), 403, "read-only")
-    refused(web.post("reset", group="Billing", topic="Orders", time=0), 403, "read-only")
+    refused(web.post("v1/messages/send", topic="Orders", body="x"), 403, "read-only")
+    refused(web.post("v1/dead-letters/resend", group="Billing", all=True), 403, "read-only")
+    refused(web.post("v1/groups/reset", group="Billing", topic="Orders", to="start"), 403, "read-only")
     assert (
         web.broker.end() == end
         and web.scrape().one("tenon_consumer_queue_lag_messages", topic="Orders", queue="0") == 2
@@ -370,7 +374,7 @@ def guards(ctx):
     web.options["console"] = False
     web.broker.start()
     refused(web.get("/"), 404, "switched off")
-    refused(web.post("browse", topic="Orders"), 404, "switched off")
+    refused(web.post("v1/messages/browse", topic="Orders"), 404, "switched off")
     refused(web.get("/metrics"), 200)
 
 
@@ -379,20 +383,23 @@ def bad_requests(ctx):
     web = serve(ctx, writable=True)
     web.broker.create_topic("Orders")
     address = ("127.0.0.1", int(web.address.split(":")[1]))
-    for path in ("/nothing", "/../broker.toml", "/api/nothing", "//main.js"):
+    for path in ("/nothing", "/../broker.toml", "/api/v1/nothing", "//main.js"):
         refused(web.get(path), 404)
+    refused(web.post("topics"), 404, "the calls of the API are below /api/v1/")
     for body in ("", "[1]", "{", "[" * 100_000):
-        refused(fetch(web.address, "/api/topic", "POST", body, Content_Type="application/json"), 400, "JSON object")
-    refused(web.post("topic"), 400, "topic is missing")
-    refused(web.post("browse", topic="Orders", queue="first"), 400, "queue must be")
-    refused(web.post("browse", topic="Orders", queue=1 << 32), 404, "no queue")
-    refused(web.post("send", topic="Orders", body=""), 400, "empty")
-    refused(web.post("send", topic="Orders", body="x", tag="a\x02DELAY\x013"), 400, "tag")
-    refused(web.post("send", topic="Misspelt", body="x"), 404, "no topic Misspelt")
-    refused(web.post("find-key", topic="Misspelt", key="x"), 404, "no topic Misspelt")
-    refused(web.post("reset", group="Misspelt", topic="Orders", time=0), 404, "does not consume")
+        refused(
+            fetch(web.address, "/api/v1/topics/get", "POST", body, Content_Type="application/json"), 400, "JSON object"
+        )
+    refused(web.post("v1/topics/get"), 400, "topic is missing")
+    refused(web.post("v1/messages/browse", topic="Orders", queue_id="first"), 400, "queue_id must be")
+    refused(web.post("v1/messages/browse", topic="Orders", queue_id=1 << 32), 404, "no queue")
+    refused(web.post("v1/messages/send", topic="Orders", body=""), 400, "empty")
+    refused(web.post("v1/messages/send", topic="Orders", body="x", tag="a\x02DELAY\x013"), 400, "tag")
+    refused(web.post("v1/messages/send", topic="Misspelt", body="x"), 404, "no topic Misspelt")
+    refused(web.post("v1/messages/trace", topic="Misspelt", key="x"), 404, "no topic Misspelt")
+    refused(web.post("v1/groups/reset", group="Misspelt", topic="Orders", to="start"), 404, "Misspelt")
     assert "Misspelt" not in web.broker.topics() and "Misspelt" not in web.scrape().text
-    refused(web.post("send", topic="Orders", body="x" * (2 << 20)), 413)
+    refused(web.post("v1/messages/send", topic="Orders", body="x" * (2 << 20)), 413)
     refused(web.get("/", X_Long="x" * 100_000), 431)
     head = fetch(web.address, "/metrics?any=thing", "HEAD")
     assert head.status == 200 and int(head.headers["Content-Length"]) > 1000
@@ -428,45 +435,36 @@ def bad_options(ctx):
 def read_messages(ctx):
     web = serve(ctx)
 
-    def texts(name, **arguments):
-        return [m["text"] for m in web.api(name, **arguments)["messages"]]
+    def found(key, **arguments):
+        return [t["message"]["body"] for t in web.v1("messages/trace", key=key, **arguments)["timelines"]]
 
     def all_pages(**arguments):
-        pages = [web.api("browse", topic="Orders", **arguments)]
+        pages = [web.v1("messages/browse", topic="Orders", **arguments)]
         while pages[-1]["more"]:
-            pages.append(web.api("browse", topic="Orders", cursor=pages[-1]["cursor"], **arguments))
+            pages.append(web.v1("messages/browse", topic="Orders", cursor=pages[-1]["cursor"], **arguments))
         return [m for page in pages for m in page["messages"]]
 
     with web.broker.client() as c:
         sent = fill_orders(web, c, 70)
         orders = [f"order {i}" for i in range(70)]
-        assert [m["text"] for m in all_pages()] == orders[::-1]
-        assert [m["text"] for m in all_pages(queue=1, offset=4)] == orders[9::2]
-        stored = all_pages(time=0)
-        assert [m["text"] for m in stored] == orders
+        assert [m["body"] for m in all_pages()] == orders[::-1]
+        assert [m["body"] for m in all_pages(queue_id=1, offset=4)] == orders[9::2]
+        stored = all_pages(time_ms=0)
+        assert [m["body"] for m in stored] == orders
         since = stored[40]["store_ms"]
-        assert all_pages(time=since) == [m for m in stored if m["store_ms"] >= since]
-        assert all_pages(time=stored[-1]["store_ms"] + 1) == []
-        wait_for("the key is indexed", lambda: texts("find-key", topic="Orders", key="k69") == ["order 69"])
-        assert (
-            texts("find-id", topic="Orders", id=f" {7:032X} ")
-            == texts("find-id", id=sent[7].ext["msgId"].lower())
-            == ["order 7"]
-        )
-        assert texts("find-id", topic="Orders", id=sent[8].ext["msgId"]) == ["order 8"]
+        assert all_pages(time_ms=since) == [m for m in stored if m["store_ms"] >= since]
+        assert all_pages(time_ms=stored[-1]["store_ms"] + 1) == []
+        wait_for("the key is indexed", lambda: found("k69", topic="Orders") == ["order 69"])
+        assert found(f" {7:032X} ", topic="Orders") == found(sent[7].ext["msgId"].lower()) == ["order 7"]
+        assert found(sent[8].ext["msgId"], topic="Orders") == ["order 8"]
         of_another_broker = "7F000002" + sent[7].ext["msgId"][8:]
-        assert (
-            texts("find-id", id=of_another_broker)
-            == texts("find-id", id="nonsense")
-            == texts("find-key", topic="Orders", key="k70")
-            == []
-        )
+        assert found(of_another_broker) == found("nonsense") == found("k70", topic="Orders") == []
 
         done(c.send("Bodies", zlib.compress("€".encode() * 100_000), 0, sys_flag=1))
         done(c.send("Bodies", b"\xff\x00\x01", 0))
-    long, binary = web.api("browse", topic="Bodies", offset=0)["messages"]
-    assert (long["bytes"], long["cut"], set(long["text"])) == (300_000, True, {"€"})
-    assert (binary["hex"], binary["cut"]) == ("ff0001", False)
+    long, binary = web.v1("messages/browse", topic="Bodies", offset=0)["messages"]
+    assert (long["body_bytes"], long["body_cut"], set(long["body"])) == (300_000, True, {"€"})
+    assert binary["body_hex"] == "ff0001" and "body_cut" not in binary
     assert not web.scrape().all("rocketmq_consumer_lag_messages", topic="Orders"), "reading must commit nothing"
 
 
@@ -475,15 +473,16 @@ def changes(ctx):
     web = serve(ctx, writable=True)
     with web.broker.client() as c:
         fill_orders(web, c)
-        told = web.api("send", topic="Orders", queue=1, tag="t", keys="a b", body="grüß")
+        told = web.v1("messages/send", topic="Orders", queue_id=1, tag="t", keys="a b", body="grüß")
         [record] = c.read_queue("Orders", 1, 5)
         assert (record.body.decode(), record.props["TAGS"], record.props["KEYS"]) == ("grüß", "t", "a b")
-        assert (told["id"], told["offset_id"], told["offset"]) == (record.props["UNIQ_KEY"], record.msg_id, 5)
+        assert (told["id"], told["offset_id"], told["queue_offset"]) == (record.props["UNIQ_KEY"], record.msg_id, 5)
 
         give_up(
             c, "Billing", done(c.send("Orders", zlib.compress(b"failed"), 0, {"TAGS": "t", "own": "1"}, sys_flag=1))
         )
-        web.api("resend", group="Billing", queue=0, offset=0)
+        letter = {"broker": told["broker"], "queue_id": 0, "queue_offset": 0}
+        web.v1("dead-letters/resend", group="Billing", letters=[letter])
         [again] = c.read_queue("%RETRY%Billing", 0)
         assert (again.body, again.reconsume, again.props["RETRY_TOPIC"], again.props["own"]) == (
             b"failed",
@@ -492,21 +491,22 @@ def changes(ctx):
             "1",
         )
         assert c.offset(remoting.MAX_OFFSET, "Orders", 0) == 6, "other groups must not get it again"
-        refused(web.post("resend", group="Billing", queue=0, offset=1), 404, "no dead letter")
+        beyond = letter | {"queue_offset": 1}
+        assert "no dead letter" in web.refusal(404, "dead-letters/resend", group="Billing", letters=[beyond])
 
         commit(c, "Billing", "Orders", 0, 3)
         stored = [[r.stored for r in c.read_queue("Orders", q)] for q in (0, 1)]
         since = stored[1][5]
         for target, offsets in (
-            (-1, [6, 6]),
-            (0, [0, 0]),
-            (since, [sum(ms < since for ms in queue) for queue in stored]),
+            ({"to": "end"}, [6, 6]),
+            ({"to": "start"}, [0, 0]),
+            ({"time_ms": since}, [sum(ms < since for ms in queue) for queue in stored]),
         ):
-            web.api("reset", group="Billing", topic="Orders", time=target)
+            web.v1("groups/reset", group="Billing", topic="Orders", **target)
             assert committed(c, "Billing", "Orders", 2) == offsets, target
 
         join(c, "a", "Billing", "Orders")
-        web.api("reset", group="Billing", topic="Orders", time=-1)
+        web.v1("groups/reset", group="Billing", topic="Orders", to="end")
         while (request := c.read()).code != 220:
             pass
         assert re.findall(rb"}:(\d+)", request.body) == [b"6", b"6"], request.body
@@ -524,46 +524,33 @@ def acl(ctx):
         fill_orders(web, c)
         secret = done(c.send("Salaries", b"secret", 0, {"KEYS": "s"}))
         commit(c, "Payroll", "Salaries", 0, 1)
-    for name in (
-        "session",
-        "overview",
-        "cluster",
-        "topics",
-        "topic",
-        "groups",
-        "group",
-        "plugins",
-        "browse",
-        "find-id",
-        "find-key",
-        "send",
-        "resend",
-        "reset",
-    ):
+    of_cluster = ("cluster/overview", "cluster/nodes", "topics/list", "groups/list", "cluster/plugins")
+    of_salaries = (
+        ("messages/browse", {}),
+        ("topics/get", {}),
+        ("messages/trace", {"key": "s"}),
+        ("messages/trace", {"key": secret.ext["msgId"]}),
+        ("messages/send", {"body": "x"}),
+        ("groups/reset", {"group": "Payroll", "to": "start"}),
+    )
+    for name in ("session", "groups/get", "dead-letters/resend", *of_cluster, *dict(of_salaries)):
         for account in (None, (ADMIN[0], "wrong"), ("nobody", ADMIN[1])):
-            refused(web.post(name, account, topic="Orders", group="Payroll", body="x"), 401)
-    for name in ("overview", "cluster", "topics", "groups", "plugins"):
-        web.api(name, ADMIN)
-        refused(web.post(name, READER), 403)
+            web.refusal(401, name, account, topic="Orders", group="Payroll", body="x")
+    for name in of_cluster:
+        web.v1(name, ADMIN)
+        web.refusal(403, name, READER)
 
-    assert web.api("session", READER)["account"] == READER[0]
-    assert len(web.api("browse", READER, topic="Orders")["messages"]) == 10
+    assert web.v1("session", READER)["account"] == READER[0]
+    assert len(web.v1("messages/browse", READER, topic="Orders")["messages"]) == 10
     end = web.broker.end()
-    for name, arguments in (
-        ("browse", {}),
-        ("topic", {}),
-        ("find-key", {"key": "s"}),
-        ("find-id", {"id": secret.ext["msgId"]}),
-        ("send", {"body": "x"}),
-        ("reset", {"group": "Payroll", "time": 0}),
-    ):
-        refused(web.post(name, READER, topic="Salaries", **arguments), 403)
-    refused(web.post("find-id", READER, id=secret.ext["msgId"]), 403)
-    assert web.api("find-id", READER, topic="Orders", id=secret.ext["msgId"])["messages"] == []
-    refused(web.post("send", READER, topic="Orders", body="x"), 403)
+    for name, arguments in of_salaries:
+        web.refusal(403, name, READER, topic="Salaries", **arguments)
+    web.refusal(403, "messages/get", READER, broker="broker-a", offset_id=secret.ext["msgId"])
+    assert web.v1("messages/trace", READER, topic="Orders", key=secret.ext["msgId"])["timelines"] == []
+    web.refusal(403, "messages/send", READER, topic="Orders", body="x")
     assert web.broker.end() == end
-    web.api("send", ADMIN, topic="Salaries", body="ü")
-    assert [m["text"] for m in web.api("browse", ADMIN, topic="Salaries")["messages"]] == ["ü", "secret"]
+    web.v1("messages/send", ADMIN, topic="Salaries", body="ü")
+    assert [m["body"] for m in web.v1("messages/browse", ADMIN, topic="Salaries")["messages"]] == ["ü", "secret"]
 
     refused(web.get("/metrics"), 401)
     refused(web.get("/metrics", account=READER), 403)

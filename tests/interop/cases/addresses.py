@@ -172,8 +172,8 @@ def every_response(ctx):
             (address, True)
         ]
         assert [m["offset_id"] for m in tool(site.namesrv[side], "query", "id", record.msg_id)] == [record.msg_id]
-        assert len(ask_console(console, "find-id", id=record.msg_id)["messages"]) == 1
-    assert [(b["address"], b["registered"]) for b in ask_console(console, "cluster")["brokers"]] == [
+        assert len(ask_console(console, "messages/trace", key=record.msg_id)["timelines"]) == 1
+    assert [(b["address"], b["registered"]) for b in ask_console(console, "cluster/nodes")["brokers"]] == [
         (site.broker["inside"], True)
     ]
     with remoting.Client(site.own) as c:
@@ -183,7 +183,7 @@ def every_response(ctx):
 
 def ask_console(address, verb, **arguments):
     request = urllib.request.Request(
-        f"http://{address}/api/{verb}", json.dumps(arguments).encode(), {"Content-Type": "application/json"}
+        f"http://{address}/api/v1/{verb}", json.dumps(arguments).encode(), {"Content-Type": "application/json"}
     )
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
         request, timeout=cluster.PATIENCE

@@ -217,7 +217,6 @@ Result<> resend(const Cluster& cluster,
   if (!receipt.warning.empty() && outcome.warnings.empty()) {
     outcome.warnings.push_back(receipt.warning);
   }
-  outcome.receipt = receipt;
   ++outcome.messages;
   return ok();
 }

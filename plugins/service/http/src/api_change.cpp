@@ -130,8 +130,7 @@ ops::Result<> change_dead_letters(const ApiCall& call, ops::LetterState to) {
   return run_plan(call, std::move(plan));
 }
 
-}  // namespace
-
+/// Makes the change and logs it, also if only a part of it is made.
 ops::Result<ops::Outcome> apply_logged(const ApiCall& call, const ops::Plan& plan) {
   ops::Outcome outcome;
   const ops::Result<> done = ops::apply(call.cluster, plan, outcome);
@@ -151,6 +150,8 @@ ops::Result<ops::Outcome> apply_logged(const ApiCall& call, const ops::Plan& pla
   }
   return done.has_error() ? ops::Result<ops::Outcome>(done.error()) : std::move(outcome);
 }
+
+}  // namespace
 
 ops::Result<> run_plan(const ApiCall& call, ops::Plan plan) {
   TENON_TRY(const auto dry_run, call.in.flag("dry_run"));

@@ -3,6 +3,8 @@
 
 #include "tenon/base/text.h"
 #include "tenon/ops/dead_letters.h"
+#include "tenon/ops/reader.h"
+#include "tenon/ops/send.h"
 #include "tenon/ops/timeline.h"
 #include "tenon/ops/waiting.h"
 #include "tenon/proto/base64.h"
@@ -15,7 +17,11 @@
 #include <charconv>
 #include <chrono>
 #include <cstddef>
+#include <functional>
+#include <map>
+#include <string>
 #include <utility>
+#include <vector>
 
 namespace tenon::service_http {
 namespace {
@@ -29,6 +35,24 @@ constexpr std::size_t kPagePulledBytes = std::size_t{64} << 20;
 constexpr std::size_t kWholeBodyBytes = std::size_t{16} << 20;
 constexpr std::chrono::seconds kPageTime{2};
 constexpr std::size_t kSearchMaxBytes = 1024;
+
+/// Where the next page begins in each queue, by "broker/queue".
+using Positions = std::map<std::string, std::int64_t>;
+
+struct MessagePage {
+  std::vector<ops::Message> messages{};
+  std::vector<ops::QueueRange> unread{};
+  bool more = false;
+  std::int64_t mismatches = 0;  ///< of a search in bodies
+};
+
+struct Browse {
+  std::string topic{};
+  std::vector<ops::QueueRange> ranges{};
+  ops::ReadOptions options{};
+  std::size_t limit = 0;
+  std::function<bool(const ops::Message&)> wanted{};  ///< empty: all
+};
 
 std::string position_key(const ops::QueueRange& range) {
   return fmt::format("{}/{}", range.broker, range.queue);
@@ -63,6 +87,59 @@ void start_at(ops::QueueRange& range, std::int64_t offset, bool backward) {
   (backward ? range.end : range.begin) = std::max(std::min(offset, range.end), range.begin);
 }
 
+/// The request's topic, queue, start, limits and filter; `positions` go before the start.
+ops::Result<Browse> browse_of(const ApiCall& call, const Positions& positions) {
+  const Arguments& in = call.in;
+  Browse browse;
+  TENON_TRY(browse.topic, in.name("topic"));
+  TENON_TRY(const auto queue, in.number("queue_id"));
+  TENON_TRY(const auto offset, in.number("offset"));
+  TENON_TRY(const auto time_ms, in.number("time_ms"));
+  TENON_TRY(const std::string from, in.text("from"));
+  TENON_TRY(const std::string filter, in.text("filter"));
+  TENON_TRY(const std::string type, in.text("filter_type"));
+  if (!from.empty() &&
+      (offset || time_ms || (from != "newest" && from != "start" && from != "end"))) {
+    return Error{Errc::kInvalid,
+                 "from must be newest, start or end, and excludes offset and time_ms"};
+  }
+  browse.options.backward = !offset && !time_ms && from != "start" && from != "end";
+  if (!trim_blanks(filter).empty()) {
+    browse.options.filter = filter;
+    browse.options.filter_type = type.empty() ? "TAG" : type;
+  }
+  TENON_TRY(browse.ranges, ops::topic_queues(call.cluster, browse.topic, queue));
+  for (ops::QueueRange& range : browse.ranges) {
+    std::int64_t start = offset.value_or(from == "start" ? range.begin : range.end);
+    if (const auto position = positions.find(position_key(range)); position != positions.end()) {
+      start = position->second;
+    } else if (time_ms && !offset) {
+      TENON_TRY(start, ops::offset_at(call.cluster, browse.topic, range, *time_ms));
+    }
+    start_at(range, start, browse.options.backward);
+  }
+  TENON_TRY(take_limits(in, browse));
+  return browse;
+}
+
+ops::Result<MessagePage> read_page(const ApiCall& call, const Browse& browse) {
+  ops::Reader reader(call.cluster, browse.topic, browse.ranges, browse.options);
+  MessagePage page;
+  while (page.messages.size() < browse.limit) {
+    TENON_TRY(auto message, reader.next());
+    if (!message) {
+      break;
+    }
+    if (!browse.wanted || browse.wanted(*message)) {
+      page.messages.push_back(*std::move(message));
+    }
+  }
+  page.unread = reader.unread();
+  page.mismatches = reader.mismatches();
+  page.more = std::ranges::any_of(page.unread, [](const auto& r) { return r.begin < r.end; });
+  return page;
+}
+
 /// @param positions  of the request: those of missing brokers are handed on
 template <class WriteMore>
 void write_page(const ApiCall& call,
@@ -88,7 +165,7 @@ void write_page(const ApiCall& call,
 
 ops::Result<> browse_topic(const ApiCall& call) {
   TENON_TRY(const Positions positions, cursor_of(call.in));
-  TENON_TRY(Browse browse, browse_of(call, "time_ms", positions));
+  TENON_TRY(Browse browse, browse_of(call, positions));
   TENON_TRY(browse.options.body.search, call.in.text("body_contains"));
   if (browse.options.body.search.size() > kSearchMaxBytes) {
     return Error{Errc::kInvalid,
@@ -264,8 +341,17 @@ ops::Result<std::string> properties_of(const Arguments& in, const std::string& i
   return text;
 }
 
-ops::Result<> send_with_receipt(const ApiCall& call) {
-  TENON_TRY(const ops::Receipt receipt, send_message(call));
+ops::Result<> send_message(const ApiCall& call) {
+  const std::string id = ops::new_message_id();
+  TENON_TRY(const std::string topic, call.in.name("topic"));
+  ops::Outgoing message{.topic = topic, .born_ms = call.broker.now_ms()};
+  TENON_TRY(message.body, body_of(call.in));
+  TENON_TRY(message.properties, properties_of(call.in, id));
+  TENON_TRY(const auto queue, call.in.number("queue_id", -1, INT32_MAX));
+  message.queue = queue.value_or(-1);
+  TENON_TRY(const ops::Receipt receipt, ops::send(call.cluster, std::move(message)));
+  call.broker.audit("send", topic, "id " + id);
+  call.out.member("id", id);
   call.out.member("broker", receipt.broker).member("offset_id", receipt.offset_id);
   call.out.member("queue_id", receipt.queue).member("queue_offset", receipt.offset);
   call.out.key("warnings").begin_array();
@@ -275,79 +361,10 @@ ops::Result<> send_with_receipt(const ApiCall& call) {
 
 }  // namespace
 
-ops::Result<Browse> browse_of(const ApiCall& call,
-                              std::string_view time_key,
-                              const Positions& positions) {
-  const Arguments& in = call.in;
-  Browse browse;
-  TENON_TRY(browse.topic, in.name("topic"));
-  TENON_TRY(const auto queue, in.number(in["queue"].present() ? "queue" : "queue_id"));
-  TENON_TRY(const auto offset, in.number("offset"));
-  TENON_TRY(const auto time_ms, in.number(time_key));
-  TENON_TRY(const std::string from, in.text("from"));
-  TENON_TRY(const std::string filter, in.text("filter"));
-  TENON_TRY(const std::string type, in.text("filter_type"));
-  if (!from.empty() &&
-      (offset || time_ms || (from != "newest" && from != "start" && from != "end"))) {
-    return Error{Errc::kInvalid,
-                 "from must be newest, start or end, and excludes offset and time_ms"};
-  }
-  browse.options.backward = !offset && !time_ms && from != "start" && from != "end";
-  if (!trim_blanks(filter).empty()) {
-    browse.options.filter = filter;
-    browse.options.filter_type = type.empty() ? "TAG" : type;
-  }
-  TENON_TRY(browse.ranges, ops::topic_queues(call.cluster, browse.topic, queue));
-  for (ops::QueueRange& range : browse.ranges) {
-    std::int64_t start = offset.value_or(from == "start" ? range.begin : range.end);
-    if (const auto position = positions.find(position_key(range)); position != positions.end()) {
-      start = position->second;
-    } else if (time_ms && !offset) {
-      TENON_TRY(start, ops::offset_at(call.cluster, browse.topic, range, *time_ms));
-    }
-    start_at(range, start, browse.options.backward);
-  }
-  TENON_TRY(take_limits(in, browse));
-  return browse;
-}
-
-ops::Result<MessagePage> read_page(const ApiCall& call, const Browse& browse) {
-  ops::Reader reader(call.cluster, browse.topic, browse.ranges, browse.options);
-  MessagePage page;
-  while (page.messages.size() < browse.limit) {
-    TENON_TRY(auto message, reader.next());
-    if (!message) {
-      break;
-    }
-    if (!browse.wanted || browse.wanted(*message)) {
-      page.messages.push_back(*std::move(message));
-    }
-  }
-  page.unread = reader.unread();
-  page.mismatches = reader.mismatches();
-  page.more = std::ranges::any_of(page.unread, [](const auto& r) { return r.begin < r.end; });
-  return page;
-}
-
-ops::Result<ops::Receipt> send_message(const ApiCall& call) {
-  const std::string id = ops::new_message_id();
-  TENON_TRY(const std::string topic, call.in.name("topic"));
-  ops::Outgoing message{.topic = topic, .born_ms = call.broker.now_ms()};
-  TENON_TRY(message.body, body_of(call.in));
-  TENON_TRY(message.properties, properties_of(call.in, id));
-  TENON_TRY(const auto queue,
-            call.in.number(call.in["queue"].present() ? "queue" : "queue_id", -1, INT32_MAX));
-  message.queue = queue.value_or(-1);
-  TENON_TRY(ops::Receipt receipt, ops::send(call.cluster, std::move(message)));
-  call.broker.audit("send", topic, "id " + id);
-  call.out.member("id", id);
-  return receipt;
-}
-
 std::span<const Endpoint> message_endpoints() {
   static constexpr std::array kEndpoints{
       Endpoint{"messages/send",
-               send_with_receipt,
+               send_message,
                "broker topic queue_id body body_base64 tag keys properties delay_ms deliver_ms",
                Effect::kWrites},
       Endpoint{"messages/browse",

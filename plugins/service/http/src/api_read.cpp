@@ -181,8 +181,9 @@ ops::Result<> show_mirror(const ApiCall& call) {
                 {proto::MirrorCode::kStatus, {}, {proto::ResponseCode::kRequestCodeNotSupported}}));
   call.out.key("brokers").begin_array();
   for (const auto& [broker, response] : responses) {
-    copy_json(call.out.begin_object().member("broker", broker), "status", response.body);
-    call.out.end_object();
+    const auto status = proto::JsonDocument::parse(response.body);
+    call.out.begin_object().member("broker", broker);
+    call.out.member("status", status ? status.value().root() : proto::JsonNode()).end_object();
   }
   call.out.end_array();
   return ok();
@@ -199,16 +200,6 @@ ops::Result<> show_export(const ApiCall& call) {
   }
   call.out.end_array();
   return ok();
-}
-
-constexpr std::string_view kListMembers =
-    "broker search having sort descending system offset limit";
-
-}  // namespace
-
-void copy_json(proto::JsonWriter& out, std::string_view key, std::string_view body) {
-  const auto document = proto::JsonDocument::parse(body);
-  out.key(key).value(document.has_value() ? document.value().root() : proto::JsonNode());
 }
 
 ops::Result<> show_session(const ApiCall& call) {
@@ -234,6 +225,11 @@ ops::Result<> list_plugins(const ApiCall& call) {
   out.end_array();
   return ok();
 }
+
+constexpr std::string_view kListMembers =
+    "broker search having sort descending system offset limit";
+
+}  // namespace
 
 std::span<const Endpoint> reading_endpoints() {
   static constexpr std::array kEndpoints{

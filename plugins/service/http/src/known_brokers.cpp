@@ -156,11 +156,11 @@ void KnownBrokers::learn(const ops::Rosters& rosters) {
 }
 
 ops::Result<proto::Command> UserTransport::call(const ops::Broker& broker, proto::Command request) {
-  auto response = link_.exchange(std::move(request), to_masters_ ? broker.name : "");
+  auto response = link_.exchange(std::move(request), broker.name);
   if (response.has_value()) {
     return std::move(response).value();
   }
-  if (response.error().code == Errc::kTimeout && to_masters_) {
+  if (response.error().code == Errc::kTimeout) {
     known_.mark_unresponsive(broker.name, response.error().detail);
   }
   return response.error();

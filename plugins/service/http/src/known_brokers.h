@@ -64,11 +64,9 @@ class KnownBrokers {
 /// The brokers as one HTTP request reaches them.
 class UserTransport final : public ops::Transport {
  public:
-  /// @param to_masters  false: this broker serves what it can, also as a replica
-  UserTransport(const BrokerLink& link, KnownBrokers& known, bool to_masters)
+  UserTransport(const BrokerLink& link, KnownBrokers& known)
       : link_(link),
-        known_(known),
-        to_masters_(to_masters) {}
+        known_(known) {}
 
   ops::Result<proto::Command> call(const ops::Broker& broker, proto::Command request) override;
   ops::Result<std::optional<proto::TopicRoute>> route(const std::string& topic) override;
@@ -78,7 +76,6 @@ class UserTransport final : public ops::Transport {
  private:
   const BrokerLink& link_;
   KnownBrokers& known_;
-  const bool to_masters_;
 };
 
 }  // namespace tenon::service_http

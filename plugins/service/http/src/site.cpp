@@ -18,40 +18,26 @@ namespace tenon::service_http {
 namespace {
 
 constexpr std::string_view kApiPrefix = "/api/";
-
-constexpr std::string_view kVersionPrefix = "v1/";
+constexpr std::string_view kCallPrefix = "/api/v1/";
 /// After that long a call ends with what it has done, and says so.
 constexpr std::chrono::seconds kCallTime{20};
 
 const Endpoint* find_endpoint(std::string_view name) {
-  const auto among = [](std::span<const Endpoint> endpoints, std::string_view wanted) {
-    const auto found = std::ranges::find(endpoints, wanted, &Endpoint::name);
-    return found == endpoints.end() ? nullptr : &*found;
-  };
-  if (!name.starts_with(kVersionPrefix)) {
-    return among(unversioned_endpoints(), name);
-  }
   for (const auto part : {reading_endpoints(),
                           history_endpoints(),
                           message_endpoints(),
                           changing_endpoints(),
                           lite_endpoints(),
                           account_endpoints()}) {
-    if (const Endpoint* const found = among(part, name.substr(kVersionPrefix.size()))) {
-      return found;
+    if (const auto found = std::ranges::find(part, name, &Endpoint::name); found != part.end()) {
+      return &*found;
     }
   }
   return nullptr;
 }
 
 /// What was meant to limit a change is never dropped.
-Result<> check_arguments(const Endpoint& endpoint, const Arguments& in, bool versioned) {
-  if (!versioned) {
-    if (endpoint.effect != Effect::kReads && in["dry_run"].present()) {
-      return Error{Errc::kInvalid, "dry_run works only below /api/v1/"};
-    }
-    return ok();
-  }
+Result<> check_arguments(const Endpoint& endpoint, const Arguments& in) {
   const bool planned = endpoint.effect == Effect::kPlanned;
   TENON_TRY(in.check_members(
       fmt::format("{} {}", endpoint.members, planned ? "dry_run allow_missing" : "")));
@@ -115,8 +101,7 @@ HttpResponse demand_https(const HttpRequest& request) {
     response.status = 307;
     response.headers.emplace_back("Location", fmt::format("https://{}/", request.host));
   }
-  const bool as_json = request.path.starts_with(fmt::format("{}{}", kApiPrefix, kVersionPrefix));
-  return as_json ? as_json_error(std::move(response)) : response;
+  return request.path.starts_with(kApiPrefix) ? as_json_error(std::move(response)) : response;
 }
 
 HttpResponse asset_response(const Asset& asset) {
@@ -191,10 +176,8 @@ HttpResponse Site::route(const HttpRequest& request) const {
     return text_response(404, "the console is switched off; try /metrics, /healthz or /readyz");
   }
   if (request.path.starts_with(kApiPrefix)) {
-    const std::string_view name = std::string_view(request.path).substr(kApiPrefix.size());
-    HttpResponse response = or_error(api(request, name));
-    const bool as_json = response.status != 200 && name.starts_with(kVersionPrefix);
-    return as_json ? as_json_error(std::move(response)) : response;
+    HttpResponse response = or_error(api(request));
+    return response.status == 200 ? response : as_json_error(std::move(response));
   }
   const std::string path = request.path == "/" ? "/index.html" : request.path;
   for (const Asset& asset : assets()) {
@@ -224,8 +207,11 @@ Result<HttpResponse> Site::metrics(const HttpRequest& request) const {
                       .pieces = std::move(snapshot).exposition()};
 }
 
-Result<HttpResponse> Site::api(const HttpRequest& request, std::string_view name) const {
-  const Endpoint* const endpoint = find_endpoint(name);
+Result<HttpResponse> Site::api(const HttpRequest& request) const {
+  if (!request.path.starts_with(kCallPrefix)) {
+    return text_response(404, "the calls of the API are below /api/v1/; see docs/http-api.md");
+  }
+  const Endpoint* const endpoint = find_endpoint(request.path.substr(kCallPrefix.size()));
   if (endpoint == nullptr) {
     return text_response(404, "not found");
   }
@@ -248,41 +234,34 @@ Result<HttpResponse> Site::api(const HttpRequest& request, std::string_view name
     return text_response(403, "the console is read-only; set writable = true in its options");
   }
   TENON_TRY(const proto::JsonDocument arguments, parse_arguments(request.body));
-  return run(*endpoint, broker, Arguments(arguments.root()), name.starts_with(kVersionPrefix));
+  return run(*endpoint, broker, Arguments(arguments.root()));
 }
 
 Result<HttpResponse> Site::run(const Endpoint& endpoint,
                                const BrokerLink& broker,
-                               Arguments in,
-                               bool versioned) const {
-  TENON_TRY(check_arguments(endpoint, in, versioned));
-  UserTransport transport(broker, known_, versioned);
-  std::vector<ops::Broker> brokers{{broker.setting("broker")}};
-  if (versioned) {
-    if (endpoint.effect == Effect::kPlanned) {
-      known_.learn(read_all_rosters(broker));
-    }
-    brokers = known_.list(&broker);
+                               Arguments in) const {
+  TENON_TRY(check_arguments(endpoint, in));
+  if (endpoint.effect == Effect::kPlanned) {
+    known_.learn(read_all_rosters(broker));
   }
-  ops::Cluster cluster(transport, std::move(brokers));
+  UserTransport transport(broker, known_);
+  ops::Cluster cluster(transport, known_.list(&broker));
   const auto deadline = std::chrono::steady_clock::now() + kCallTime;
   cluster.keep_going = [deadline] { return std::chrono::steady_clock::now() < deadline; };
   HttpResponse response{.content_type = "application/json"};
   proto::JsonWriter out(response.body, {.clean_utf8 = true});
   out.begin_object().member("now_ms", broker.now_ms()).member("writable", options_.writable);
-  TENON_TRY(const std::string only, versioned ? in.text("broker") : Result<std::string>(""));
+  TENON_TRY(const std::string only, in.text("broker"));
   ops::Result<> done = cluster.narrow(only);
   if (done.has_value()) {
     done = endpoint.run({broker, known_, recorder_, cluster, in, out});
   }
   if (done.has_error()) {
     const ops::Failure& failure = done.error();
-    const bool named = versioned && !failure.broker.empty();
+    const bool named = !failure.broker.empty();
     return Error{failure.code, named ? failure.broker + ": " + failure.detail : failure.detail};
   }
-  if (versioned) {
-    ops::write_missing(out, cluster);
-  }
+  ops::write_missing(out, cluster);
   out.end_object();
   return response;
 }

@@ -10,7 +10,6 @@
 
 #include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 namespace tenon::service_http {
@@ -41,11 +40,8 @@ class Site final : public HttpHandler {
  private:
   HttpResponse route(const HttpRequest& request) const;
   Result<HttpResponse> metrics(const HttpRequest& request) const;
-  Result<HttpResponse> api(const HttpRequest& request, std::string_view name) const;
-  Result<HttpResponse> run(const Endpoint& endpoint,
-                           const BrokerLink& broker,
-                           Arguments in,
-                           bool versioned) const;
+  Result<HttpResponse> api(const HttpRequest& request) const;
+  Result<HttpResponse> run(const Endpoint& endpoint, const BrokerLink& broker, Arguments in) const;
 
   const plugin::Host& host_;
   const BrokerApi& api_;

@@ -2,6 +2,7 @@
 
 #include "thread_times.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/text.h"
 
 #include <fmt/format.h>
@@ -39,7 +40,7 @@ void append_escaped(std::string& out, std::string_view bytes, bool quoted) {
     out += bytes;
     return;
   }
-  for (const char c : utf8_or_latin1(bytes)) {
+  for (const char c : escape_non_utf8(bytes)) {
     if (c == '\n' || c == '\\' || (quoted && c == '"')) {
       out += '\\';
     }
@@ -193,7 +194,6 @@ std::string_view Snapshot::write(const tenon_metric& metric) {
     append_histogram(lines_, metric);
   } else {
     append_sample(lines_, metric, "", metric.value);
-    family.sum += metric.value;
   }
   family.append(lines_);
   return family.with_unit;
@@ -205,11 +205,6 @@ std::vector<std::string> Snapshot::exposition() && {
     std::ranges::move(family.pieces, std::back_inserter(out));
   }
   return out;
-}
-
-double Snapshot::sum(std::string_view name) const {
-  const auto known = by_name_.find(name);
-  return known == by_name_.end() ? 0 : families_[known->second].sum;
 }
 
 }  // namespace tenon::service_http

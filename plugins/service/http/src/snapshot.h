@@ -29,14 +29,11 @@ class Snapshot {
 
   /// Returns the text in pieces.
   std::vector<std::string> exposition() &&;
-  /// Adds up the counters or gauges of that name.
-  double sum(std::string_view name) const;
 
  private:
   /// The series of one name, which the format wants together.
   struct Family {
     std::uint32_t kind = 0;
-    double sum = 0;
     std::string_view with_unit{};  ///< its second name, if it has one
     std::vector<std::string> pieces{};
 

@@ -4,7 +4,6 @@
 
 #include "tenon/ops/backlog.h"
 #include "tenon/ops/cluster.h"
-#include "tenon/ops/send.h"
 #include "tenon/ops/status.h"
 
 #include <concepts>
@@ -23,7 +22,6 @@ struct Outcome {
   std::size_t steps = 0;
   std::map<proto::MessageQueue, std::int64_t> offsets{};  ///< that were set
   std::int64_t messages = 0;                              ///< that were resent or discarded
-  Receipt receipt{};                                      ///< of the last that was resent
   bool more = false;                                      ///< Cluster::keep_going has ended it
   std::vector<std::string> warnings{};
 };
