@@ -97,7 +97,6 @@ def causes(ctx):
         (guarded.OTHER, remoting.UPDATE_TOPIC, topic_fields("T", 1), "admin_right_lacking"),
         (guarded.OTHER, 8999, {}, "access_denied"),
         (guarded.ADMIN, remoting.MEMBERS, {"consumerGroup": "nobody"}, "no_consumers"),
-        (guarded.ADMIN, remoting.SUMMARY, {"part": "future"}, "unknown_part"),
     ):
         response = broker.ask(account, code, fields)
         assert response.ext == {"errorCause": cause}, response

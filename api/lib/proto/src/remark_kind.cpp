@@ -28,7 +28,6 @@ constexpr RemarkPattern kRemarkPatterns[] = {
     {"the transaction was rolled back", RemarkKind::kRolledBack},
     {"Find prepared transaction message failed", RemarkKind::kNoHalfMessage},
     {"there is no half message", RemarkKind::kNoHalfMessage},
-    {"part must be", RemarkKind::kUnknownPart},
     {"java.lang.IllegalStateException: The authorizationMetadataProvider is not configured",
      RemarkKind::kNoRightsStore},
     {"[OVERLOAD]", RemarkKind::kOverloaded},
@@ -50,8 +49,7 @@ constexpr std::pair<RemarkKind, std::string_view> kCauseNames[] = {
     {RemarkKind::kRecallDisabled, "recall_disabled"},
     {RemarkKind::kRecallTooLate, "recall_too_late"},
     {RemarkKind::kRolledBack, "rolled_back"},
-    {RemarkKind::kStillLoading, "still_loading"},
-    {RemarkKind::kUnknownPart, "unknown_part"}};
+    {RemarkKind::kStillLoading, "still_loading"}};
 
 constexpr std::string_view kNoMessageForKey = "can not find message";
 constexpr std::string_view kNoKeyIndex = ": this broker keeps no key index";

@@ -342,9 +342,8 @@ Result<ClosedQueues> closed_queues(const Cluster& cluster,
   const auto told = cluster.call_json(
       broker, {proto::RequestCode::kGetSummary, {{"part", "closed"}, {"topic", topic}}});
   if (told.has_error()) {
-    const bool older = told.error().code == Errc::kUnsupported ||
-                       told.error().remark_kind == proto::RemarkKind::kUnknownPart;
-    return older ? write_only_queues(cluster, broker, topic) : told.error();
+    return told.error().code == Errc::kUnsupported ? write_only_queues(cluster, broker, topic)
+                                                   : told.error();
   }
   ClosedQueues closed;
   for (std::size_t i = 0; i < told.value().root().size(); ++i) {

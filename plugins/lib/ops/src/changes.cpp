@@ -245,8 +245,7 @@ void warn_if_producers_choose(Cluster& cluster,
       attributes_in(made.value().at(broker).extra)[kQueueChoiceKey] != "KEY") {
     outcome.warnings.push_back(fmt::format(
         "on {}, producers choose the queue in {} for good, and must send all messages of a key to "
-        "the same one; the key chooses only in topics that are created once every node is later "
-        "than release 1.2, and not in priority topics or state topics of Streams",
+        "the same one; the key cannot choose in a priority topic or a state topic of Streams",
         broker,
         topic));
   }
@@ -413,9 +412,8 @@ bool routes_to_any(const RouteResult& route, const std::vector<std::string>& bro
          });
 }
 
-/// Trap: name servers do not know each other, and a broker does not tell them. Those of RocketMQ and
-/// of Tenon 1.1 ignore brokerNames; where a missing broker has to stay, they get a cluster that
-/// nobody has.
+/// Trap: name servers do not know each other, and a broker does not tell them. Those of RocketMQ
+/// ignore brokerNames; where a missing broker has to stay, they get a cluster that nobody has.
 Result<> take_out_of_route(const Cluster& cluster,
                            const std::string& cluster_name,
                            const std::string& topic,

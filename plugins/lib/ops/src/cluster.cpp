@@ -104,8 +104,8 @@ Result<proto::Command> Cluster::call(std::string_view name, Request request) con
   const std::int32_t code = response.value().code;
   if (code == proto::ResponseCode::kRequestCodeNotSupported &&
       request.code >= proto::RequestCode::kGetSummary &&
-      request.code <= proto::RequestCode::kGetTransactionState) {
-    response.value().remark = "this needs a broker of Tenon 1.1 or later";
+      request.code <= proto::RequestCode::kGetQueueHolders) {
+    response.value().remark = "this needs a Tenon broker with tenon.feature.reports";
   }
   if (is_denial(response.value()) ||
       (code != 0 && std::ranges::count(request.tolerated, code) == 0)) {

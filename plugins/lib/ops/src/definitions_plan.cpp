@@ -65,7 +65,7 @@ class DefinitionsPlanner {
     if (!unchecked.empty()) {
       whole.warnings.push_back(
           fmt::format("{} cannot check the plan in advance, and may reject a step; that needs a "
-                      "release after Tenon 1.2",
+                      "Tenon broker",
                       some_names(unchecked)));
     }
     return whole;

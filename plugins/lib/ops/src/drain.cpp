@@ -23,17 +23,16 @@ struct DrainMark {
 
 Result<DrainMark> drain_mark(const Cluster& cluster, const std::string& broker) {
   const auto status = cluster.call_json(broker, {proto::RequestCode::kGetRoleStatus});
-  if (status.has_error() && status.error().code != Errc::kUnsupported) {
-    return status.error();
+  if (status.has_error()) {
+    if (status.error().code != Errc::kUnsupported) {
+      return status.error();
+    }
+    return Error{Errc::kUnsupported,
+                 fmt::format("the master of {} cannot drain, as it is not a Tenon broker", broker)};
   }
-  const proto::JsonNode root = status.has_value() ? status.value().root() : proto::JsonNode();
-  const auto since_ms = root["draining_since_ms"].integer();
-  if (!since_ms) {
-    return Error{
-        Errc::kUnsupported,
-        fmt::format("the master of {} cannot drain; that needs a release after Tenon 1.1", broker)};
-  }
-  return DrainMark{*since_ms, root["now_ms"].integer().value_or(0)};
+  const proto::JsonNode root = status.value().root();
+  return DrainMark{root["draining_since_ms"].integer().value_or(0),
+                   root["now_ms"].integer().value_or(0)};
 }
 
 /// The topics that producers can send to on this broker and on no other.
@@ -132,36 +131,15 @@ Result<std::vector<Backlog>> topic_backlog(Cluster& cluster,
   return left;
 }
 
-/// A broker up to release 1.3.0 cannot count them, but its offsets show whether any are read.
-/// @param stored  the messages of all its topics
-Result<> count_lmqs(const Cluster& cluster,
-                    const std::string& broker,
-                    std::int64_t stored,
-                    DrainProgress& progress) {
-  const auto told =
-      cluster.call_json(broker, {proto::RequestCode::kGetSummary, {{"part", "lmqs"}}});
-  if (told.has_value()) {
-    for (std::size_t i = 0; i < told.value().root().size(); ++i) {
-      const proto::JsonNode row = told.value().root().at(i);
-      progress.left.push_back({Backlog::Kind::kLmq,
-                               row["lag"].integer().value_or(0),
-                               std::string(row["topic"].string()),
-                               std::string(row["group"].string())});
-    }
-    return ok();
-  }
-  if (told.error().remark_kind != proto::RemarkKind::kUnknownPart) {
-    return told.error();
-  }
-  TENON_TRY(const auto all, cluster.call_json(broker, {proto::RequestCode::kGetAllConsumerOffset}));
-  const proto::JsonNode offsets = all.root()["offsetTable"];
-  for (std::size_t i = 0; stored > 0 && offsets.is_object() && i < offsets.size(); ++i) {
-    if (const auto [key, value] = offsets.member(i);
-        key.starts_with("%LMQ%") && !key.starts_with("%LMQ%$")) {
-      progress.left.push_back({Backlog::Kind::kUnknown, stored, "%LMQ%*"});
-      progress.why_unknown = "counting its LMQs needs a release after Tenon 1.3.0";
-      break;
-    }
+Result<> count_lmqs(const Cluster& cluster, const std::string& broker, std::vector<Backlog>& left) {
+  TENON_TRY(const auto told,
+            cluster.call_json(broker, {proto::RequestCode::kGetSummary, {{"part", "lmqs"}}}));
+  for (std::size_t i = 0; i < told.root().size(); ++i) {
+    const proto::JsonNode row = told.root().at(i);
+    left.push_back({Backlog::Kind::kLmq,
+                    row["lag"].integer().value_or(0),
+                    std::string(row["topic"].string()),
+                    std::string(row["group"].string())});
   }
   return ok();
 }
@@ -253,9 +231,7 @@ Result<DrainProgress> drain_progress(Cluster cluster, const std::string& broker)
   TENON_TRY(one.narrow(broker));
   TENON_TRY(ClosedQueues closed, closed_queues(cluster, broker));
   TENON_TRY(const auto topics, list_topics(one, {.having = closed.empty() ? "messages" : ""}));
-  std::int64_t stored = 0;
   for (const Row& topic : topics.rows) {
-    stored += topic.total.messages;
     if (topic.total.messages == 0 && !closed.contains(topic.name)) {
       continue;
     }
@@ -263,7 +239,7 @@ Result<DrainProgress> drain_progress(Cluster cluster, const std::string& broker)
     progress.left.insert(progress.left.end(), left.begin(), left.end());
   }
   progress.why_unknown = why_readers_are_unknown(cluster);
-  TENON_TRY(count_lmqs(cluster, broker, stored, progress));
+  TENON_TRY(count_lmqs(cluster, broker, progress.left));
   // A message that has left its queue meanwhile waits for a retry, and one that has ceased to wait is
   // an arrival.
   TENON_TRY(const auto waiting, waiting_backlog(cluster, broker));

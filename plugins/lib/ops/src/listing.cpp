@@ -105,7 +105,7 @@ Result<Page<Row>> page_of(Rows rows, const ListQuery& query) {
   return page;
 }
 
-/// The groups of RocketMQ or of an older release, in the form of a summary: only their lag.
+/// The groups of a Java broker, in the form of a summary: only their lag.
 Result<proto::JsonDocument> summarize_consume_stats(const Cluster& cluster,
                                                     const std::string& broker,
                                                     const ListQuery& query) {
@@ -232,8 +232,8 @@ Result<Page<Row>> list_topics(Cluster& cluster, const ListQuery& query) {
 Result<Page<Row>> list_groups(Cluster& cluster, const ListQuery& query) {
   TENON_TRY(const auto parts, cluster.ask_all<proto::JsonDocument>([&](const std::string& broker) {
     auto summary = cluster.call_json(broker, summary_request("groups", query));
-    const bool older = summary.has_error() && summary.error().code == Errc::kUnsupported;
-    return older ? summarize_consume_stats(cluster, broker, query) : std::move(summary);
+    const bool java = summary.has_error() && summary.error().code == Errc::kUnsupported;
+    return java ? summarize_consume_stats(cluster, broker, query) : std::move(summary);
   }));
   Rows rows;
   for (const auto& [broker, part] : parts) {

@@ -1,6 +1,7 @@
 #include "tenon/ops/message.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/base/text.h"
 #include "tenon/proto/batch_positions.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
@@ -71,7 +72,7 @@ Message message_of(const proto::MessageView& m, const std::string& broker, const
   out.damaged = plain.has_error();
   const std::string_view body = compressed && !out.damaged ? plain.value() : as_text(m.body);
   out.body_bytes = body.size();
-  out.binary = out.damaged || !proto::is_utf8(body);
+  out.binary = out.damaged || !is_utf8(body);
   out.body = body.substr(0, out.binary ? limit.max_bytes : character_start(body, limit.max_bytes));
   if (!limit.search.empty() && !body.empty()) {
     out.match = match_in(body, out.binary, limit.search);

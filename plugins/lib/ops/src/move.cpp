@@ -41,8 +41,7 @@ Result<> check_can_move(const Cluster& cluster, const std::string& broker, std::
   }
   return Error{
       Errc::kUnsupported,
-      fmt::format("{} cannot move messages; that needs a release after Tenon 1.2, with the timer",
-                  broker)};
+      fmt::format("{} cannot move messages; that needs a Tenon broker with the timer", broker)};
 }
 
 /// Where key or priority has chosen the queue, another number of queues would choose otherwise.

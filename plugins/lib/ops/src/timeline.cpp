@@ -279,7 +279,7 @@ Status passed_status(const Cluster& cluster,
                      bool passes_filter) {
   fields["commitLogOffset"] = std::to_string(copy.phys);
   const auto skip = cluster.call(copy.broker, {proto::RequestCode::kGetSkip, std::move(fields)});
-  if (skip.has_error()) {  // release 1.1 does not know the request, or denies it for that reason
+  if (skip.has_error()) {  // only tenon.feature.pop serves this request
     return Status{"passed",
                   "the consumer group has gone past it; the broker cannot tell if it was skipped"};
   }

@@ -305,7 +305,7 @@ void compare_broker_groups(Transport& transport, Verdict& s) {
 std::vector<Finding> findings_in(const proto::JsonNode& status) {
   const proto::JsonNode list = status["findings"];
   if (!list.is_array()) {
-    return {unknown_findings("it is an older Tenon, or is starting")};
+    return {unknown_findings("it is starting")};
   }
   std::vector<Finding> findings;
   for (std::size_t i = 0; i < list.size(); ++i) {

@@ -82,9 +82,8 @@ Result<WaitingSources> waiting_sources(const Cluster& cluster,
     }
   }
   if (sources.empty()) {
-    return Error{
-        Errc::kUnsupported,
-        "listing waiting messages needs a Tenon later than 1.1, with timer or delay levels"};
+    return Error{Errc::kUnsupported,
+                 "listing waiting messages needs a Tenon broker with timer or delay levels"};
   }
   return sources;
 }

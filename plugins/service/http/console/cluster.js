@@ -23,8 +23,6 @@ function linkState({ state: text, last_seen_ms: seen }, now) {
     seen > 0 && now > seen && h("span.muted", tr(" for {0}", f.duration((now - seen) / 1000))),
   ];
 }
-// Release 1.1 does not say whether it knows.
-const knowsLag = (peer) => peer.lag_known ?? peer.state !== "connecting";
 
 function state(broker) {
   if (broker.error)
@@ -92,14 +90,14 @@ function groupCard(title, brokers, absent) {
       { title: tr("State"), value: (p) => p, show: (p) => linkState(p, now), rest: true, fixed: true },
       {
         title: tr("Behind by"),
-        value: (p) => (knowsLag(p) ? p.lag_bytes : null),
+        value: (p) => (p.lag_known ? p.lag_bytes : null),
         show: f.bytes,
         number: true,
         fixed: true,
       },
       {
         title: tr("Behind for"),
-        value: (p) => (knowsLag(p) ? p.lag_ms / 1000 : null),
+        value: (p) => (p.lag_known ? p.lag_ms / 1000 : null),
         show: f.duration,
         number: true,
         fixed: true,

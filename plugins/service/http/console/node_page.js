@@ -3,7 +3,7 @@ import { call } from "./api.js";
 import { tr } from "./language.js";
 import { fill, go, h, heading, notice, select } from "./ui.js";
 
-const PARTIAL = tr("This node runs RocketMQ, or Tenon up to 1.2.0. Only its main settings are shown, and no plug-ins.");
+const PARTIAL = tr("This node runs RocketMQ. Only its main settings are shown, and no plug-ins.");
 
 /** show(response) gives the content. */
 export function nodePage(page, title, params, show) {

@@ -553,8 +553,8 @@ export const CHINESE = new Map([
   ["This consumer group has committed no offsets.", "此消费组尚未提交位点。"],
   ["This list is for administrators", "此列表仅限管理员查看"],
   [
-    "This node runs RocketMQ, or Tenon up to 1.2.0. Only its main settings are shown, and no plug-ins.",
-    "此节点运行 RocketMQ，或 Tenon 1.2.0 及更早版本。仅显示主要配置，不显示插件。",
+    "This node runs RocketMQ. Only its main settings are shown, and no plug-ins.",
+    "此节点运行 RocketMQ。仅显示主要配置，不显示插件。",
   ],
   [
     "This page is for administrators. Other accounts can open their ",

@@ -174,7 +174,7 @@ const FAILURES = [
     "Broker 组 {0} 无响应，或不接受此 Broker 的 [peer] 账号",
   ],
   ["no master of its broker group has admitted this account", "其 Broker 组没有主节点接受此账号"],
-  ["this needs a broker of Tenon 1.1 or later", "需要 Tenon 1.1 或更高版本的 Broker"],
+  ["this needs a Tenon broker with tenon.feature.reports", "需要带有 tenon.feature.reports 的 Tenon Broker"],
   ["the broker did not respond within {name} ms", "Broker 在 {0} 毫秒内没有响应"],
   ["the share of {name} is not recorded: {sentence}", "未记录 {0} 的数据：{1}"],
   [
@@ -217,7 +217,7 @@ const FAILURES = [
 const FINDINGS = [
   ["its health is unknown: {sentence}", "健康状况未知：{0}"],
   ["it is not a Tenon broker", "它不是 Tenon Broker"],
-  ["it is an older Tenon, or is starting", "它是旧版 Tenon，或正在启动"],
+  ["it is starting", "它正在启动"],
   ["it cannot be asked", "无法向它查询"],
   ["check its log and its metrics", "请通过它的日志和指标检查"],
   ["no response from {name}: {sentence}", "{0} 无响应：{1}"],

@@ -100,7 +100,7 @@ ops::CallNode on_behalf_of_user(const ApiCall& call, const std::string& own_addr
   };
 }
 
-/// Of RocketMQ and of releases up to 1.2.0. Only these names, since RocketMQ tells its secrets too.
+/// Of a Java broker. Only these names, since it tells its secrets too.
 void write_main_settings(proto::JsonWriter& out, std::string_view config) {
   if (const std::string flush = setting_of(config, "flushDiskType"); !flush.empty()) {
     out.member("flush", flush == "SYNC_FLUSH" ? "sync" : "async");
@@ -124,19 +124,18 @@ void write_main_settings(proto::JsonWriter& out, std::string_view config) {
 ops::Result<> write_node_settings(const ApiCall& call,
                                   const std::string& node,
                                   const Result<proto::Command>& response) {
-  if (response.has_error() && response.error().code != Errc::kUnsupported) {
-    return response.error();
-  }
-  const auto json = proto::JsonDocument::parse(
-      response.has_value() ? std::string_view(response.value().body) : std::string_view());
-  if (json.has_error() || !json.value().root()["settings"].present()) {
+  if (response.has_error()) {
+    if (response.error().code != Errc::kUnsupported) {
+      return response.error();
+    }
     TENON_TRY(const auto config,
               call.broker.call_server(node, proto::RequestCode::kGetBrokerConfig));
     write_main_settings(call.out, config.body);
     return ok();
   }
+  TENON_TRY(const auto json, proto::JsonDocument::parse(response.value().body));
   for (const char* key : {"flush", "tls", "settings", "plugins"}) {
-    call.out.member(key, json.value().root()[key]);
+    call.out.member(key, json.root()[key]);
   }
   return ok();
 }

@@ -73,7 +73,7 @@ Result<Reading> Recorder::read(const ops::Broker& broker) {
       (other.error().code == Errc::kDenied || other.error().code == Errc::kUnsupported)) {
     other.error().detail = other.error().code == Errc::kDenied
                                ? "it rejects this node's [peer] account"
-                               : "this needs a broker of Tenon 1.1 or later";
+                               : "this needs a Tenon broker with tenon.feature.reports";
     const std::chrono::milliseconds step(history_.step_ms(History::Span::kHour));
     const std::scoped_lock lock(mutex_);
     problems_[broker.name] = {other.error(),

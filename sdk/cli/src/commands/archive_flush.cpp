@@ -36,14 +36,11 @@ ops::Result<> go_on_flushing(const ops::Cluster& brokers, const std::string& nam
     if (json.error().code == Errc::kDenied) {
       return json.error();
     }
-    if (json.error().code != Errc::kUnsupported) {
-      flush = {.problem = json.error().detail};  // another master may follow
-      return ok();
+    if (json.error().code == Errc::kUnsupported) {
+      return Error{Errc::kUnsupported, name + " cannot flush: it runs without tenon.archive"};
     }
-  }
-  if (!json || !json.value().root()["flush"].present()) {
-    return Error{Errc::kUnsupported,
-                 name + " cannot flush: it needs tenon.archive of a release after Tenon 1.2"};
+    flush = {.problem = json.error().detail};  // another master may follow
+    return ok();
   }
   const proto::JsonNode root = json.value().root();
   for (const char* field : {"flush", "flushEnd"}) {

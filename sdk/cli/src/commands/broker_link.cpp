@@ -18,7 +18,7 @@ std::string peer_line(const proto::JsonNode& peer) {
   const std::string_view kind = peer["master"].boolean().value_or(false)    ? "master"
                                 : peer["learner"].boolean().value_or(false) ? "learner"
                                                                             : "replica";
-  const bool known = peer["lag_known"].boolean().value_or(true);
+  const bool known = peer["lag_known"].boolean().value_or(false);
   return fmt::format("\n  {:<8} {:<15} {:<22} {:<12} {:>14} {:>13}",
                      kind,
                      peer["id"].string(),

@@ -13,11 +13,8 @@ namespace {
 
 constexpr std::string_view kTopicMark = "#topic=";
 
-/// A member of release 1.4.0 or earlier does not name its topic.
-bool may_read(std::string_view member, std::string_view topic) {
-  const std::size_t mark = member.find(kTopicMark);
-  return mark == std::string_view::npos ? !member.ends_with(kBroadcastInstance)
-                                        : member.substr(mark + kTopicMark.size()) == topic;
+bool reads_topic(std::string_view member, std::string_view topic) {
+  return member.ends_with(fmt::format("{}{}", kTopicMark, topic));
 }
 
 }  // namespace
@@ -34,7 +31,7 @@ std::vector<sdk::Queue> share_among_readers(const sdk::QueuesToShare& share) {
   std::size_t readers = 1;
   std::size_t before = 0;
   for (std::size_t i = 0; i < share.members.size(); ++i) {
-    if (i != share.self && may_read(share.members[i], share.topic)) {
+    if (i != share.self && reads_topic(share.members[i], share.topic)) {
       ++readers;
       before += i < share.self ? 1 : 0;
     }

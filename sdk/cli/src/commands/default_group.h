@@ -18,7 +18,7 @@ inline constexpr const char* kBroadcastInstance = "tenon_cli";
 /// A unique instance name for a member that reads this topic.
 std::string reader_instance(std::string_view topic);
 
-/// As the allocator AVG, among the members that may read the topic.
+/// As the allocator AVG, among the members that read the topic.
 std::vector<sdk::Queue> share_among_readers(const sdk::QueuesToShare& share);
 
 }  // namespace tenon::app

@@ -53,33 +53,32 @@ ops::Cluster cluster_around(Cluster& cluster, const std::string& broker) {
                    ops::some_names(names)));
 }
 
-/// Any member may become the master. One that knows drains says so in its status.
+/// Any member may become the master. A Java broker, which has no status, knows no drains.
 ops::Result<> check_members_drain(const Context& context,
                                   Cluster& cluster,
                                   const DrainCommand& o,
                                   ops::Plan& plan) {
   TENON_TRY(auto link, BrokerLink::open(context.access));
-  std::set<std::string> old;
+  std::set<std::string> java;
   for (const ops::Node& member : cluster.registrations().nodes) {
     if (member.name != o.broker) {
       continue;
     }
     const std::string& node = member.address;
     const auto status = link.status(node);
-    if (!status && status.error().code != Errc::kUnsupported) {
+    if (!status && status.error().code == Errc::kUnsupported) {
+      java.insert(node);
+    } else if (!status) {
       plan.warnings.push_back(
           fmt::format("it is unknown whether {} can drain: {}", node, status.error().detail));
-    } else if (!status || !status.value().root()["draining_since_ms"].present()) {
-      old.insert(node);
     }
   }
-  if (!old.empty()) {
+  if (!java.empty()) {
     plan.warnings.push_back(
-        fmt::format("{} would ignore the drain as master of {}", ops::some_names(old), o.broker));
+        fmt::format("{} would ignore the drain as master of {}", ops::some_names(java), o.broker));
     if (!o.force) {
-      return Error{
-          Errc::kConflict,
-          plan.warnings.back() + "; upgrade to a release after Tenon 1.1, or force the drain"};
+      return Error{Errc::kConflict,
+                   plan.warnings.back() + "; replace it with Tenon, or force the drain"};
     }
   }
   return ok();
@@ -298,9 +297,8 @@ void add_drain(CLI::App& broker, Context& context) {
       ->check(
           [](const std::string& name) { return std::string(name.empty() ? "it is empty" : ""); })
       ->excludes("--status");
-  drain.add_flag("--force",
-                 o->force,
-                 "Drain even if a topic exists only there, or a member runs too old a release");
+  drain.add_flag(
+      "--force", o->force, "Drain even if a topic exists only there, or a member is a Java broker");
   drain.add_flag("--undo", o->undo, "Put it back into producers' routes")
       ->excludes("--status", "--wait", "--move-to");
   add_consent(drain, o->consent);

@@ -29,7 +29,6 @@ TEST_SUITE("proto/remark_kind") {
     const std::pair<const char*, RemarkKind> released[] = {
         {"the transaction was rolled back or given up before", RemarkKind::kRolledBack},
         {"no consumer for this group, G", RemarkKind::kNoConsumers},
-        {"part must be broker, topics, groups or clients", RemarkKind::kUnknownPart},
         {"the storage cannot read: the data is still being loaded; try again",
          RemarkKind::kStillLoading},
         {"a.AclException: Need admin permission for request code=17",

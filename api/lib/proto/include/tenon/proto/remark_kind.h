@@ -1,5 +1,5 @@
-// Responses whose code does not tell the cause. Tenon's broker names it in a field. RocketMQ and Tenon
-// up to 1.3.0 state it only in the remark. Callers branch on the kind, never on a text.
+// Responses whose code does not tell the cause. Tenon's broker names it in a field. RocketMQ states
+// it only in the remark. Callers branch on the kind, never on a text.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +26,6 @@ enum class RemarkKind : std::uint8_t {
   kNoConsumers,        ///< the consumer group has no members
   kRolledBack,         ///< a commit came after the rollback
   kStillLoading,       ///< the storage has not fetched the data in time, and goes on
-  kUnknownPart,        ///< of a summary
   kNoHalfMessage,      ///< at the position that the request names
 };
 

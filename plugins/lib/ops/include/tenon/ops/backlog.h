@@ -75,8 +75,8 @@ Result<std::vector<Backlog>> queue_backlog(Cluster& cluster,
                                            const std::vector<QueueRange>& queues);
 
 using ClosedQueues = std::map<std::string, std::vector<QueueRange>>;  ///< by topic
-/// The queues beyond the readable ones that hold messages. A broker of release 1.2 or earlier tells
-/// only those that can be sent to. @param topic  empty: all
+/// The queues beyond the readable ones that hold messages. A Java broker tells only those that can be
+/// sent to. @param topic  empty: all
 Result<ClosedQueues> closed_queues(const Cluster& cluster,
                                    const std::string& broker,
                                    const std::string& topic = {});
