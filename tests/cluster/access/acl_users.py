@@ -104,7 +104,7 @@ def users(ctx):
         body_of(broker.ask(ADMIN, remoting.GET_USER, {"username": "shop"})) is None
         and body_of(broker.ask(ADMIN, remoting.LIST_USERS, {"filter": "ho"})) is None
     )
-    assert "users:" not in broker.file.read_text(), "RocketMQ 4 and older releases read the file again"
+    assert "users:" not in broker.file.read_text(), "RocketMQ 4 reads the file again"
     wait_for(
         "the audit line",
         lambda: (

@@ -48,7 +48,7 @@ struct Account {
   Result<> set(std::string_view key, std::string_view value);
   /// After a change of `plain`. As in RocketMQ, an administrator that lists a name is limited.
   void translate();
-  /// After any other change. RocketMQ 4's form is kept where it fits, as older releases read only that.
+  /// After any other change. RocketMQ 4's form is kept where it fits, so that RocketMQ 4 can read the file.
   void choose_form();
 
   bool unrestricted() const noexcept { return admin && !limited; }

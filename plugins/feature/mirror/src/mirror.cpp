@@ -95,7 +95,7 @@ Result<> Mirror::save(bool kept) {
   }
   std::string body = encode(state_);
   if (body.size() > local_.log().info().segment_bytes / 2) {
-    body = encode(state_, false);  // A mirror with small log files must go on as in release 1.3.0.
+    body = encode(state_, false);  // A mirror with small segments must go on too.
   }
   feature::Broker& broker = local_.broker();
   const tenon_append_result put = feature::put_message(broker.log(),

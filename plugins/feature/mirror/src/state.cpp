@@ -15,7 +15,7 @@
 namespace tenon::mirror {
 namespace {
 
-/// A phase is stored as the flags of release 1.3.0, since a node of that release may lead next.
+/// A phase is stored as these flags.
 struct TopicFlags {
   bool collecting = false;
   bool adopting = false;
@@ -48,7 +48,7 @@ Phase phase_of(const GroupFlags& flags, bool has_reason) {
   return !flags.promoted ? Phase::kFollowing : flags.opened ? Phase::kPromoted : Phase::kOpening;
 }
 
-/// `visit` receives the stored members that release 1.3.0 does not know. Empty ones are not written.
+/// `visit` receives the optional members, which a stored state may lack. Empty ones are not written.
 template <class T, class Visit>
 void for_each_added(T& of, const Visit& visit) {
   if constexpr (std::is_same_v<const T, const TopicFlags>) {
@@ -75,7 +75,7 @@ void for_each_added(T& of, const Visit& visit) {
   }
 }
 
-/// `visit` receives the key and the value of each plain member that every release stores.
+/// `visit` receives the key and the value of each plain member that every stored state has.
 template <class T, class Visit>
 void for_each_stored(T& of, const Visit& visit) {
   if constexpr (std::is_same_v<const T, const Queue>) {

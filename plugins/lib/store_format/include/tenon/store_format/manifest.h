@@ -1,6 +1,6 @@
 // The file `manifest`: what consume queues and key index held when the log ended at one position.
 // All of that was on the disk before the file was written. It stays true while the log keeps those
-// bytes, so an older copy is as good as the newest. RocketMQ and Tenon 1.1 ignore it.
+// bytes, so an older copy is as good as the newest. RocketMQ ignores it.
 //
 // "TNMF", the version (1) in 4 bytes, the members of Manifest in their order, and a CRC-32 of all
 // before it. Numbers are big-endian; a text or list begins with its length in 4 bytes.
