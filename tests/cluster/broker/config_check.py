@@ -101,7 +101,6 @@ def without_effect(ctx):
         (slot("filter", "filter.sql92", "depth_max = 9"), "without property_filter = true"),
         (slot("filter", "filter.sql92") * 2, "a second time"),
         (slot("filter", "filter.tag") + "[topics]\nproperty_filter = true", "without a [[filter]]"),
-        (slot("filter", "filter.tag") + "deepbind = true", "deepbind"),
         (slot("feature", "feature.dedpu") + "required = false", 'did you mean "tenon.feature.dedup"'),
         ('[peer]\nca = "ca.pem"', "without tls = true in [peer]"),
         ('[log.levels]\nbrokr = "debug"', 'did you mean "broker"'),

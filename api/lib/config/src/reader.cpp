@@ -261,7 +261,6 @@ void Reader::read_slot(const ConfigNode& at, std::string_view name, Slot& slot) 
   key("path", &read.path, {});
   key("name", &read.name, {});
   key("required", &read.required, {});
-  key("deepbind", &read.deepbind, {});
   if (const ConfigNode* options = take("options")) {
     if (std::holds_alternative<ConfigNode::Table>(options->value)) {
       read.options = *options;

@@ -142,7 +142,6 @@ void find_idle_slots(const BrokerProgram& program,
         out.push_back(fmt::format("{}: {} {}", used.slot.where, id, text));
       }
     };
-    warn_if(used.slot.deepbind, "has deepbind, which has no effect");
     warn_if(!used.slot.required && (used.path == "storage" || used.path == "replication"),
             "has required = false, which has no effect in this section");
     warn_if(used.interface == TENON_QUEUE_ALLOCATOR_IID && !facts.contains("tenon.feature.pop"),

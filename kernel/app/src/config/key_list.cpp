@@ -97,9 +97,6 @@ class KeyCollector final : public config::Visitor {
     if (!one.required) {
       key(path + ".required", &one.required, {});
     }
-    if (one.deepbind) {
-      key(path + ".deepbind", &one.deepbind, {});
-    }
     if (const auto* options = std::get_if<ConfigNode::Table>(&one.options.value)) {
       for (const auto& [name, node] : *options) {
         list_.keys[fmt::format("{}.options.{}", path, name)].value = config::to_toml(node);

@@ -10,13 +10,12 @@ namespace tenon::config {
 
 /// In a file a table, or the id alone. What is below `options` belongs to the plug-in.
 struct Slot {
-  std::string plugin{};   ///< id; empty if the slot is unused or `path` is given
-  std::string path{};     ///< absolute path of a file, instead of a search by id
-  std::string name{};     ///< for logs; empty = the id
-  bool required = true;   ///< false: the program starts without it if it cannot be loaded
-  bool deepbind = false;  ///< load with RTLD_DEEPBIND
-  ConfigNode options{};   ///< a table, or nothing
-  std::string where{};    ///< "file:line:column", "<built-in>" for a default
+  std::string plugin{};  ///< id; empty if the slot is unused or `path` is given
+  std::string path{};    ///< absolute path of a file, instead of a search by id
+  std::string name{};    ///< for logs; empty = the id
+  bool required = true;  ///< false: the program starts without it if it cannot be loaded
+  ConfigNode options{};  ///< a table, or nothing
+  std::string where{};   ///< "file:line:column", "<built-in>" for a default
 
   /// What the registry's create() takes.
   const std::string& id_or_path() const { return path.empty() ? plugin : path; }
