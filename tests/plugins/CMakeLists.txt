@@ -30,16 +30,13 @@ if(TENON_SANITIZE)
   return()
 endif()
 
-# One source is built with the wrapper of today, and with that of a release.
-set(released ${CMAKE_CURRENT_BINARY_DIR}/release-1.3.0)
-file(ARCHIVE_EXTRACT INPUT ${PROJECT_SOURCE_DIR}/tests/data/release-1.3.0/sources.tar.gz DESTINATION ${released} PATTERNS api)
-foreach(name throwing released)
-  tenon_add_plugin(test.${name} throwing.cpp)
-  tenon_compile_options(tenon_plugin_test_${name})
-endforeach()
-target_include_directories(tenon_plugin_test_released BEFORE PRIVATE ${released}/api/include ${released}/api/cpp/include)
+tenon_add_plugin(test.throwing throwing.cpp)
+tenon_compile_options(tenon_plugin_test_throwing)
 add_test(NAME plugins_failures COMMAND ${TENON_PYTHON_MODULE} tests.plugins.failures --bin ${PROJECT_BINARY_DIR}/bin)
 set_tests_properties(plugins_failures PROPERTIES TIMEOUT 900 LABELS integration)
+
+add_test(NAME plugins_old_abi COMMAND ${TENON_PYTHON_MODULE} tests.plugins.old_abi --bin ${PROJECT_BINARY_DIR}/bin)
+set_tests_properties(plugins_old_abi PROPERTIES TIMEOUT 900 LABELS integration)
 
 add_test(NAME plugins_feature COMMAND ${TENON_PYTHON_MODULE} tests.plugins.own_feature --bin ${PROJECT_BINARY_DIR}/bin)
 set_tests_properties(plugins_feature PROPERTIES TIMEOUT 900 LABELS integration)

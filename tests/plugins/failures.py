@@ -1,5 +1,4 @@
-"""A plug-in's failure costs no message, is counted and is a finding. The cases run with a plug-in that was built with
-the wrapper of today (throwing), and with that of release 1.3.0 (released)."""
+"""A plug-in's failure costs no message, is counted and is a finding."""
 
 import contextlib
 import json
@@ -22,9 +21,9 @@ FILTERING = {"topics": {"property_filter": True}}
 class Plugin:
     """tests/plugins/throwing.cpp"""
 
-    def __init__(self, ctx, build, name="switches"):
-        self.build, self.folder = build, Path(ctx.temp(name))
-        self.file = Path(cluster.BIN).resolve().parent / f"tests/plugins/test.{build}.tenon.so"
+    def __init__(self, ctx, name="switches"):
+        self.folder = Path(ctx.temp(name))
+        self.file = Path(cluster.BIN).resolve().parent / "tests/plugins/test.throwing.tenon.so"
         self.slot = {"path": str(self.file), "options": {"folder": str(self.folder)}}
 
     @contextlib.contextmanager
@@ -34,19 +33,6 @@ class Plugin:
         yield
         for function in functions:
             (self.folder / function).unlink()
-
-
-def with_both_wrappers(name):
-    def register(function):
-        for build in ("throwing", "released"):
-
-            def run(ctx, build=build):
-                return function(ctx, Plugin(ctx, build))
-
-            run.__doc__ = function.__doc__
-            case(f"{name}-{build}")(run)
-
-    return register
 
 
 def started(ctx, config):
@@ -93,9 +79,10 @@ def begin(broker, amount):
     return {"producerGroup": "P", "commitOrRollback": 8, "fromTransactionCheck": "false", "msgId": amount, **place}
 
 
-@with_both_wrappers("filter")
-def filter_delivers(ctx, plugin):
+@case("filter")
+def filter_delivers(ctx):
     """The message that it fails on is delivered, and its neighbours are judged as ever."""
+    plugin = Plugin(ctx)
     broker = Broker(ctx, None, config={**FILTERING, "filter": [plugin.slot]})
     web = Web(broker)
     broker.start().create_topic("T", 1)
@@ -116,32 +103,32 @@ def filter_delivers(ctx, plugin):
             assert delivered(broker, "LARGE") == expected, fault
         assert shown(broker)["failures"] > before + 20, fault
     assert broker.output().count("a plug-in has failed") < 25
-    if os.environ.get("TENON_FULL") and plugin.build == "throwing":
+    if os.environ.get("TENON_FULL"):
         cluster.wait_for("the finding ends by itself", lambda: "plugin_failing" not in findings(broker), 300, 1)
     broker.config["filter"][0]["options"]["property"] = "weight"
     succeeds(reload(broker))
     wait_ended(broker, "plugin_failing")
 
 
-@with_both_wrappers("no-match-body")
-def no_match_body(ctx, plugin):
-    """The kit and the broker name the mistake. Only a released ABI has promised to skip the message."""
+@case("no-match-body")
+def no_match_body(ctx):
+    """The kit and the broker name the mistake."""
     source = Path(cluster.ROOT, "sdk/kit/templates/filter.c").read_text().replace("MATCH_NO", "MATCH_UNDECIDED")
-    root = cluster.ROOT if plugin.build == "throwing" else plugin.file.parent / "release-1.3.0"
-    file = str(plugin.folder / "undecided.tenon.so")
-    command = ["cc", "-shared", "-fPIC", f"-I{root}/api/include", "-xc", "-", "-o", file]
+    file = str(Path(ctx.temp("plugins"), "undecided.tenon.so"))
+    command = ["cc", "-shared", "-fPIC", f"-I{cluster.ROOT}/api/include", "-xc", "-", "-o", file]
     subprocess.run(command, input=source, text=True, check=True)
     assert "there is no match_body" in tool("plugin", "check", file, "--timeout", "120s").stdout
     broker = started(ctx, {**FILTERING, "filter": [{"path": file}]})
     done(send(broker, "1"))
     broker.wait_dispatched()
-    assert delivered(broker, "PREFIX") == (["1"] if plugin.build == "throwing" else [])
+    assert delivered(broker, "PREFIX") == ["1"]
     wait_found(broker, "plugin_failing", "no match_body")
 
 
-@with_both_wrappers("transactions")
-def transactions_stay(ctx, plugin):
+@case("transactions")
+def transactions_stay(ctx):
     """No failure gives a transaction up, and one that cannot be judged holds up no other."""
+    plugin = Plugin(ctx)
     with plugin.failing("next_round", "nonsense"):
         with plugin.failing("exhausted"):
             broker = started(ctx, {"txn_check": plugin.slot})
@@ -157,9 +144,10 @@ def transactions_stay(ctx, plugin):
     wait_for("both commits", lambda: delivered(broker) == ["1", "n/a"])
 
 
-@with_both_wrappers("guard")
-def guard_refuses(ctx, plugin):
+@case("guard")
+def guard_refuses(ctx):
     """A refusal is no failure. A failure refuses, and no reader moves past the message."""
+    plugin = Plugin(ctx)
     broker = started(ctx, {"interceptor": [plugin.slot]})
     assert broker.call(RUNTIME_INFO, {"get": "1"}).code == 1
     assert (shown(broker)["errors"], shown(broker)["failures"]) == (1, 0)
@@ -173,16 +161,17 @@ def guard_refuses(ctx, plugin):
         assert pull(broker, topic="%DLQ%G").code == 1
 
 
-@with_both_wrappers("state")
-def state_stays(ctx, plugin):
+@case("state")
+def state_stays(ctx):
     """Neither a replica nor a reload takes a failure for an empty state, and a change arrives after all."""
+    plugin = Plugin(ctx)
 
     def state(broker):
         return broker.call(RUNTIME_INFO, {"get": "1"}).remark
 
     def configure(pair):
         pair.master.config["interceptor"] = [plugin.slot]
-        pair.slave.config["interceptor"] = [Plugin(ctx, plugin.build, "sound").slot]
+        pair.slave.config["interceptor"] = [Plugin(ctx, "sound").slot]
 
     pair = Pair(ctx, "async", before_start=configure)
     pair.slave.start()
@@ -199,9 +188,10 @@ def state_stays(ctx, plugin):
     wait_for("the second state", lambda: state(pair.slave) == "state two")
 
 
-@with_both_wrappers("feature")
-def feature_keeps(ctx, plugin):
+@case("feature")
+def feature_keeps(ctx):
     """A send is refused or stored, and the log stays while the feature cannot tell what waits in it."""
+    plugin = Plugin(ctx)
     with plugin.failing("holds"):
         broker = started(ctx, {**EXPIRING, "feature": [plugin.slot]})
         with plugin.failing("on_send"):
@@ -221,7 +211,7 @@ def feature_keeps(ctx, plugin):
 @case("storage")
 def storage_is_asked_again(ctx):
     """No consumer moves on, and waiting messages arrive after all."""
-    plugin = Plugin(ctx, "throwing")
+    plugin = Plugin(ctx)
     broker = started(ctx, {"storage_wrapper": [plugin.slot], "txn_check": {"options": {"interval": "1s"}}})
     done(send(broker, "first"))
     broker.wait_dispatched()
@@ -243,7 +233,7 @@ def storage_is_asked_again(ctx):
 @case("storage-look-ups")
 def look_ups_are_repeated(ctx):
     """A queue whose bounds or handle the storage fails to give is not taken for empty."""
-    plugin = Plugin(ctx, "throwing")
+    plugin = Plugin(ctx)
     broker = started(ctx, {"storage_wrapper": [plugin.slot]})
     done(send(broker, "first"))
     for function in "queue_bounds", "open_queue":
@@ -258,7 +248,7 @@ def look_ups_are_repeated(ctx):
 
 @case("storage-keeps-failing", full=True)
 def lasting_failure_ends_the_broker(ctx):
-    plugin = Plugin(ctx, "throwing")
+    plugin = Plugin(ctx)
     broker = started(ctx, {"storage_wrapper": [plugin.slot]})
     done(send(broker, "timed", TIMER_DELAY_MS="2000"))
     with plugin.failing("log_bounds"):
@@ -268,9 +258,10 @@ def lasting_failure_ends_the_broker(ctx):
     wait_for("the message", lambda: delivered(broker) == ["timed"])
 
 
-@with_both_wrappers("kit")
-def kit_fails_it(ctx, plugin):
+@case("kit")
+def kit_fails_it(ctx):
     """The kit finds the property by itself or in the options, and fails each kind that throws."""
+    plugin = Plugin(ctx)
 
     def reasons(*flags):
         flags += ("--timeout", "120s", "--quick", "-o", f"folder={plugin.folder}")

@@ -1,5 +1,5 @@
 // Wrappers for which topics named Slow... are far away. test.parking parks their reads; test.blocking
-// knows nothing of that, as one of ABI 1.3. Files in the option `folder` are switches:
+// knows nothing of that. Files in the option `folder` are switches:
 //   hold       their data does not come      fail       its loads fail
 //   index      index_read is not slow        broken     reads fail at once
 //   compacted  every third offset is left    hoard      all queues claim to begin at 0

@@ -185,6 +185,23 @@ Result<> check_entry(const tenon_entry& entry) {
   return ok();
 }
 
+/// Names the interface that needs the newest ABI, so that one rebuild is enough.
+Result<> check_abi_minor(const PluginInfo& info) {
+  const std::string& iid = *std::ranges::max_element(info.interfaces, {}, oldest_abi_minor);
+  if (const std::uint16_t oldest = oldest_abi_minor(iid); info.abi_minor < oldest) {
+    return Error{Errc::kIncompatible,
+                 fmt::format("\"{}\" is built for ABI {}.{}, and the oldest that this host accepts "
+                             "for {} is {}.{}; rebuild the plug-in with current headers",
+                             info.id,
+                             info.abi_major,
+                             info.abi_minor,
+                             iid,
+                             TENON_ABI_MAJOR,
+                             oldest)};
+  }
+  return ok();
+}
+
 /// State that stays for the life of the process; users counts init against deinit.
 struct Loaded {
   std::filesystem::path file{};
@@ -221,6 +238,7 @@ Result<> read_plugins(Loaded& l) {
     info.abi_major = l.entry.abi_major;
     info.abi_minor = l.entry.abi_minor;
     info.build_info = or_empty(l.entry.build_info);
+    TENON_TRY(check_abi_minor(info));
     for (const PluginInfo& other : l.plugins) {
       if (other.id == info.id) {
         return Error{Errc::kConflict,

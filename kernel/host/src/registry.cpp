@@ -131,9 +131,7 @@ class RegistryImpl final : public PluginRegistry {
                 std::string_view id,
                 Search how,
                 std::vector<Error>& refusals);
-  Error not_found(std::string_view id,
-                  std::vector<std::string> others,
-                  const std::vector<Error>& refusals) const;
+  Error not_found(std::string_view id, std::vector<std::string> others) const;
   void keep(const LibraryPtr& library);
 
   const RegistryOptions options_;
@@ -289,6 +287,7 @@ Result<Found> RegistryImpl::resolve(std::string_view id, Search how) {
   }
   // No file is named for it: look into the others, in child processes because they may be anything.
   std::vector<std::string> others;
+  std::string incompatible;  // such a file may be the one that is meant
   for (const LibraryPtr& l : linked_) {
     for (const PluginInfo& p : l->plugins()) {
       others.push_back(p.id);
@@ -298,6 +297,9 @@ Result<Found> RegistryImpl::resolve(std::string_view id, Search how) {
     for (const fs::path& file : plugin_files(dir)) {
       const auto inside = probe_in_child(file, kProbeTimeout, options_.insecure);
       if (!inside) {
+        if (inside.error().code == Errc::kIncompatible) {
+          incompatible += "; passed over " + inside.error().detail;
+        }
         continue;
       }
       for (const PluginInfo& p : inside.value()) {
@@ -312,15 +314,15 @@ Result<Found> RegistryImpl::resolve(std::string_view id, Search how) {
       }
     }
   }
-  return not_found(id, std::move(others), refusals);
-}
-
-Error RegistryImpl::not_found(std::string_view id,
-                              std::vector<std::string> others,
-                              const std::vector<Error>& refusals) const {
   if (!refusals.empty()) {
     return refusals.front();
   }
+  Error missing = not_found(id, std::move(others));
+  missing.detail += incompatible;
+  return missing;
+}
+
+Error RegistryImpl::not_found(std::string_view id, std::vector<std::string> others) const {
   std::string where;
   for (const fs::path& d : directories()) {
     for (const auto& [bundled, command] : build_commands(d)) {

@@ -19,6 +19,7 @@ struct Member {
 struct KnownInterface {
   std::string_view iid;
   std::span<const Member> required;
+  std::uint16_t oldest_minor = 0;  ///< of the ABI; a plug-in that was built for less is refused
 };
 
 #define TENON_MEMBER(type, member)  \
@@ -64,17 +65,23 @@ constexpr Member kFindings[] = {TENON_MEMBER(tenon_findings, list)};
 
 #undef TENON_MEMBER
 
-constexpr KnownInterface kKnown[] = {{TENON_STORAGE_IID, kStorage},
-                                     {TENON_STORAGE_WRAPPER_IID, kStorageWrapper},
-                                     {TENON_REPLICATION_IID, kReplication},
-                                     {TENON_QUEUE_SELECTOR_IID, kSelector},
-                                     {TENON_QUEUE_ALLOCATOR_IID, kAllocator},
-                                     {TENON_FILTER_IID, kFilter},
-                                     {TENON_TXN_CHECK_IID, kTxnCheck},
-                                     {TENON_INTERCEPTOR_IID, kInterceptor},
-                                     {TENON_FEATURE_IID, kFeature},
-                                     {TENON_SERVICE_IID, kService},
-                                     {TENON_FINDINGS_IID, kFindings}};
+// Raise an oldest minor rather than branch on a plug-in's, here and in docs/plugins/abi.md.
+constexpr KnownInterface kKnown[] = {
+    // Before 1.2 it could not say that sends wait for the disk.
+    {TENON_STORAGE_IID, kStorage, 2},
+    {TENON_STORAGE_WRAPPER_IID, kStorageWrapper},
+    // Before 1.5 it did not expect a command before it is active.
+    {TENON_REPLICATION_IID, kReplication, 5},
+    {TENON_QUEUE_SELECTOR_IID, kSelector},
+    {TENON_QUEUE_ALLOCATOR_IID, kAllocator},
+    // Before 1.6 these four could not report the failure of a function without a status. The host
+    // would take it for an answer, and lose messages or state.
+    {TENON_FILTER_IID, kFilter, 6},
+    {TENON_TXN_CHECK_IID, kTxnCheck, 6},
+    {TENON_INTERCEPTOR_IID, kInterceptor, 6},
+    {TENON_FEATURE_IID, kFeature, 6},
+    {TENON_SERVICE_IID, kService},
+    {TENON_FINDINGS_IID, kFindings}};
 
 const KnownInterface* find(std::string_view iid) {
   for (const KnownInterface& k : kKnown) {
@@ -89,6 +96,11 @@ const KnownInterface* find(std::string_view iid) {
 
 bool knows_interface(std::string_view iid) {
   return find(iid) != nullptr && iid != TENON_FINDINGS_IID;  // which is no kind
+}
+
+std::uint16_t oldest_abi_minor(std::string_view iid) {
+  const KnownInterface* known = find(iid);
+  return known == nullptr ? std::uint16_t{0} : known->oldest_minor;
 }
 
 Result<> check_required_members(std::string_view iid, const void* table, std::size_t table_bytes) {

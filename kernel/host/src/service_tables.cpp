@@ -75,15 +75,6 @@ void log_failed_c(void* ctx, tenon_str function, tenon_str reason) noexcept {
 
 void log_write_c(
     void* ctx, std::int32_t level, tenon_str line, const tenon_kv* kv, std::size_t n) noexcept {
-  // Before ABI 1.6, the wrappers for C++ and Rust told of a failure only by these lines.
-  if (n == 1 && text(line) == "exception stopped at the edge of the plug-in") {
-    log_failed_c(ctx, {}, kv[0].value);
-    return;
-  }
-  if (n == 3 && text(line) == "the plug-in panicked") {
-    log_failed_c(ctx, kv[0].value, kv[1].value);
-    return;
-  }
   const bool misbehaves = level == TENON_LOG_HOST_MISBEHAVES;
   const LogLevel as = misbehaves ? LogLevel::kError : level_of(level);
   if (!log_enabled(as, of(ctx).component)) {

@@ -62,7 +62,7 @@ typedef struct tenon_filter {
            size_t n,
            uint8_t* verdict);
   /* [io] props = raw property text of each message: YES or NO. UNDECIDED is valid only if there is
-   * match_body; from a plug-in built before 1.6 it otherwise counts as NO. No allocation. */
+   * match_body. No allocation. */
   TENON_FN(void,
            match_properties,
            void* self,

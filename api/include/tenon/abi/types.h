@@ -20,7 +20,8 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Version of these headers. A host refuses another major; the minor is information only. */
+/* Version of these headers. A host refuses another major, and a minor that is older than it
+ * accepts for the kind of plug-in (docs/plugins/abi.md). */
 #define TENON_ABI_MAJOR 1
 #define TENON_ABI_MINOR 7
 

@@ -1,17 +1,12 @@
-// The topic attribute batch.compression, which needs every node of a group and all of their plug-ins.
+// The topic attribute batch.compression, which needs every node of a group and the storage of each.
 #pragma once
 
 #include "feature/feature_host.h"
 
-#include <deque>
-#include <string>
-
 namespace tenon::broker {
 
-/// The plug-in of this node that could not read a compressed batch; empty if there is none.
-std::string obstacle_to_packing(const FeatureDeps& deps, const std::deque<Feature>& features);
-void declare_batch_compression(FeatureHost& host, std::string obstacle);
-/// Once the tables are loaded. @return kConflict if that plug-in would meet such batches
-Result<> check_packed_topics(const FeatureDeps& deps, const std::string& obstacle);
+void declare_batch_compression(FeatureHost& host);
+/// Once the tables are loaded. @return kConflict if a storage that cannot read such batches would meet them
+Result<> check_packed_topics(const FeatureDeps& deps);
 
 }  // namespace tenon::broker

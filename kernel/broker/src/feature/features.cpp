@@ -106,7 +106,7 @@ Result<> Features::attach(host::PluginRegistry& registry, const PluginSlots& slo
   sends_.seal();
   tolerate_rocketmq_attributes(d_);
   declare_filter_type(host_);
-  declare_batch_compression(host_, obstacle_to_packing(d_, features_));
+  declare_batch_compression(host_);
   return ok();
 }
 
@@ -163,7 +163,7 @@ Result<> Features::take_declarations(const Feature& feature) {
 }
 
 Result<> Features::activate() {
-  TENON_TRY(check_packed_topics(d_, obstacle_to_packing(d_, features_)));
+  TENON_TRY(check_packed_topics(d_));
   for (const Feature& feature : features_) {
     if (feature.index >= d_.log.feature_wrappers().size()) {  // the log activates those
       TENON_TRY(feature.instance->activate());

@@ -196,10 +196,7 @@ std::optional<std::string> SendHooks::unmet(FeatureSet concerned,
 std::optional<SendRejection> SendHooks::check_diversion(std::string_view topic,
                                                         const SendPlan& plan) const {
   const Feature& feature = *plan.diverted_by;
-  // A feature of an older ABI cannot declare that it routes. No queue shows a prepared record, though.
-  const bool prepared =
-      (plan.sys_flag & proto::sys_flag::kTransactionMask) == proto::sys_flag::kTransactionPrepared;
-  if ((feature.api->caps & TENON_FEATURE_ROUTES) != 0 || (feature.api.abi_minor < 6 && !prepared)) {
+  if ((feature.api->caps & TENON_FEATURE_ROUTES) != 0) {
     return std::nullopt;
   }
   for (const Demand& demand : demands()) {

@@ -12,7 +12,6 @@
 
 #include <algorithm>
 #include <utility>
-#include <variant>
 
 namespace tenon::broker {
 namespace {
@@ -21,23 +20,6 @@ constexpr const char* kStorageInterface = "tenon.storage/1";
 /// An append that seems to last longer than this started before a clock change (store §10.2).
 constexpr std::int64_t kBusyAbsurdMs = 10'000'000;
 constexpr std::uint32_t kFlushTimeoutMs = 60'000;
-
-/// A storage of ABI 1.1 cannot describe itself. A host of that version read these three options of
-/// any storage, and a plug-in that was written for it may rely on that.
-tenon_storage_info info_of_abi_1_1(const ConfigNode* options) {
-  const auto option = [options]<class T>(std::string_view key, T otherwise) {
-    const ConfigNode* node = options == nullptr ? nullptr : options->find(key);
-    const T* value = node == nullptr ? nullptr : std::get_if<T>(&node->value);
-    return value == nullptr ? otherwise : *value;
-  };
-  tenon_storage_info info{};
-  info.flags = option("flush", std::string()) == "sync" ? std::uint32_t{TENON_INFO_SYNC_FLUSH} : 0;
-  if (option("multi_dispatch", false)) {
-    info.lmq_max = static_cast<std::uint32_t>(
-        std::clamp<std::int64_t>(option("light_queues_max", std::int64_t{20'000}), 0, INT32_MAX));
-  }
-  return info;
-}
 
 void set_all(std::span<tenon_append_result> results, tenon_status status) noexcept {
   for (tenon_append_result& r : results) {
@@ -98,9 +80,6 @@ Result<std::unique_ptr<Log>> Log::create(const BrokerConfig& config,
   TENON_TRY(auto storage, log->instance_->interface<tenon_storage>(kStorageInterface));
   log->storage_ = storage;
   log->read_from(log->storage_.table, storage.self);
-  if (log->info_.size == 0) {
-    log->info_ = info_of_abi_1_1(slot.options);
-  }
   return log;
 }
 

@@ -27,7 +27,7 @@ Result<> check_replicable(const std::string& storage_id,
       storage.drop_topic == nullptr || info.segment_bytes == 0) {
     return Error{Errc::kUnsupported,
                  "the storage " + storage_id +
-                     " cannot be replicated: it lacks the raw log functions of plug-in ABI 1.2; "
+                     " cannot be replicated: it lacks the raw log functions; "
                      "use tenon.store.file or remove [replication]"};
   }
   if ((replication.caps & TENON_REPLICATION_OWNS_APPEND) != 0) {

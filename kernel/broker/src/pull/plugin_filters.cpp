@@ -51,23 +51,15 @@ class PluginFilter final : public Filter {
   void match_properties(const tenon_bytes* properties,
                         std::size_t n,
                         std::uint8_t* verdict) const override {
-    // Before 1.6, the ABI promised that such a message is skipped.
-    const bool skips = plugin_->match_body == nullptr && plugin_.abi_minor < 6;
-    judge(
-        "match_properties",
-        {verdict, n},
-        [&](const host::Call& call, std::size_t from, Verdicts out) {
-          plugin_->match_properties(plugin_.self, expr_, properties + from, out.size(), out.data());
-          if (plugin_->match_body == nullptr && !skips && std::ranges::count(out, kUndecided) > 0) {
-            call.fail("it leaves a message undecided and has no match_body");
-          }
-        });
-    if (skips && std::count(verdict, verdict + n, kUndecided) > 0) {
-      std::replace(verdict, verdict + n, kUndecided, kNo);
-      plugin_.meter->note_failure("match_properties",
-                                  "undecided messages are skipped, because it has no match_body "
-                                  "(in Rust: no READS_BODY) and was built before ABI 1.6");
-    }
+    judge("match_properties",
+          {verdict, n},
+          [&](const host::Call& call, std::size_t from, Verdicts out) {
+            plugin_->match_properties(
+                plugin_.self, expr_, properties + from, out.size(), out.data());
+            if (plugin_->match_body == nullptr && std::ranges::count(out, kUndecided) > 0) {
+              call.fail("it leaves a message undecided and has no match_body");
+            }
+          });
   }
   bool match_body(tenon_bytes properties, StoredBody& body) const override {
     // A body that cannot be shown to the filter is delivered rather than skipped unseen.

@@ -68,7 +68,7 @@ Result<> Deletions::remove_topic(const std::string& name, Held /*held*/) {
   }
   TENON_TRY(d_.topics.remove(name));
   drop_offsets_of_topic(name);
-  if (dropped.has_error()) {  // a storage of ABI 1.1
+  if (dropped.has_error()) {  // the storage lacks drop_topic
     if (const auto gone = drop_unlisted_queues(); gone.has_error()) {
       log_warn("broker",
                "queues of a deleted topic not dropped topic={} reason=\"{}\"",

@@ -22,8 +22,6 @@
 namespace tenon::broker {
 namespace {
 
-/// An older plug-in had no way to declare an option as a node's own, so none of its options counts.
-constexpr std::uint16_t kPerNodeAbiMinor = 6;
 constexpr std::size_t kOptionShownBytes = 300;
 
 class SharedKeys final : public KeyVisitor {
@@ -126,9 +124,7 @@ void SharedSettings::review_plugins() {
     if (const auto slot = all.find(instance.name()); slot != all.end()) {
       slot->second.insert(plugin.id);
     }
-    if (plugin.abi_minor >= kPerNodeAbiMinor) {
-      add_shared_options(instance, all);
-    }
+    add_shared_options(instance, all);
   });
   const std::scoped_lock lock(mutex_);
   of_plugins_.clear();

@@ -128,8 +128,7 @@ template <class Table>
 struct Interface {
   Table table{};
   void* self = nullptr;
-  CallMeter* meter = nullptr;                 ///< for a Call around each use
-  std::uint16_t abi_minor = TENON_ABI_MINOR;  ///< that the plug-in was built for
+  CallMeter* meter = nullptr;  ///< for a Call around each use
   const Table* operator->() const noexcept { return &table; }
 };
 
@@ -170,7 +169,6 @@ class Instance {
     TENON_TRY(adopt(iid, &adopted.table, sizeof(Table)));
     adopted.self = self();
     adopted.meter = &meter();
-    adopted.abi_minor = plugin().abi_minor;
     return adopted;
   }
 

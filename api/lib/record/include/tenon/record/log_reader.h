@@ -23,7 +23,7 @@ class LogReader {
   tenon_queue_bounds bounds(tenon_queue queue) const noexcept;  ///< zeros for 0 or unknown
   tenon_log_bounds log_bounds() const noexcept;
   /// Where the present life of a topic begins: whatever stems from a log position below it is of an
-  /// earlier one. 0 if the log has none. With a storage of ABI 1.4 or earlier it searches a list.
+  /// earlier one. 0 if the log has none. If the storage lacks deleted_at, it searches a list.
   std::uint64_t deleted_at(std::string_view topic) const noexcept;
   const tenon_storage_info& info() const noexcept { return info_; }
 
