@@ -48,6 +48,9 @@ struct FakeServices {
     const std::scoped_lock lock(of(ctx).mutex_);
     of(ctx).log_.append(view(text)).append("\n");
   }
+  static void log_failed(void* ctx, tenon_str, tenon_str reason) noexcept {
+    log_write(ctx, TENON_LOG_ERROR, reason, nullptr, 0);
+  }
   static std::int64_t wall_ms(void* ctx) noexcept {
     const std::int64_t fixed = of(ctx).fixed_wall_ms.load();
     return fixed != 0 ? fixed
@@ -182,7 +185,7 @@ struct FakeServices {
   }
 
   static const void* get_interface(void*, const char* iid) noexcept {
-    static const tenon_host_log log{sizeof log, TENON_LOG_INFO, log_enabled, log_write, nullptr};
+    static const tenon_host_log log{sizeof log, TENON_LOG_INFO, log_enabled, log_write, log_failed};
     static const tenon_host_clock clock{sizeof clock, 0, wall_ms, mono_ns};
     static const tenon_host_config config{sizeof config,
                                           0,

@@ -1,5 +1,5 @@
 //! What [`export!`](crate::export) builds on: the exported object, the factory and the descriptor.
-use crate::instance::{count_and_thin_out, Instance};
+use crate::instance::Instance;
 use crate::sys::*;
 use crate::{raw, Error, Plugin};
 use std::ffi::CStr;
@@ -98,12 +98,14 @@ fn describe<E: Export>() -> Library {
     }
 }
 
-/// Rust prints each panic to standard error. The hook belongs to this library's copy of `std`.
+/// Rust prints each panic to standard error, and a client may cause one with each request. The hook
+/// belongs to this library's copy of `std`.
 fn thin_out_printed_panics() {
     static PANICS: AtomicU64 = AtomicU64::new(0);
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        if count_and_thin_out(&PANICS).is_some() {
+        let count = PANICS.fetch_add(1, Ordering::Relaxed) + 1;
+        if count <= 16 || count.is_power_of_two() {
             print(panic);
         }
     }));
@@ -144,6 +146,18 @@ unsafe extern "C" fn create<P: Plugin>(
 ) -> tenon_status {
     if !is(id, P::ID) {
         return Error::new(TENON_NOT_FOUND, "unknown plug-in id").report(err);
+    }
+    let tenon_host {
+        abi_major,
+        abi_minor,
+        ..
+    } = raw::adopt(host);
+    if abi_minor < TENON_ABI_MINOR {
+        let reason = format!(
+            "built for ABI {TENON_ABI_MAJOR}.{TENON_ABI_MINOR}, but the host has only \
+             {abi_major}.{abi_minor}; upgrade the host"
+        );
+        return Error::new(TENON_INCOMPATIBLE, reason).report(err);
     }
     out.write(Instance::<P>::create(host));
     TENON_OK

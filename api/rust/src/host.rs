@@ -133,7 +133,7 @@ impl Log {
     }
 
     /// Tells the host that a method could not do its work, as the crate does for a panic. Returns
-    /// false if the host is too old to hear of it.
+    /// false if this log has no host.
     pub fn failed(&self, method: &str, reason: &str) -> bool {
         let view = |text: &str| raw::view(text.as_bytes());
         let writer = self.0.read().unwrap_or_else(PoisonError::into_inner);

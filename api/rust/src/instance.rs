@@ -2,11 +2,11 @@
 use crate::entry::find_interface;
 use crate::error::status_of;
 use crate::sys::*;
-use crate::{raw, Error, Host, Level, Log, Plugin, Result};
+use crate::{raw, Error, Host, Log, Plugin, Result};
 use std::any::Any;
 use std::os::raw::{c_char, c_void};
 use std::panic::{catch_unwind, AssertUnwindSafe};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::Mutex;
 
 /// What `self` points to in every function of the ABI.
@@ -23,7 +23,6 @@ pub struct Instance<P> {
 #[derive(Default)]
 struct Guard {
     log: Log,
-    panics: AtomicU64,
 }
 
 impl Guard {
@@ -36,16 +35,7 @@ impl Guard {
     fn caught(&self, function: &str, panic: Box<dyn Any + Send>) -> Error {
         let owned = panic.downcast_ref::<String>().map(String::as_str);
         let reason = owned.or_else(|| panic.downcast_ref::<&str>().copied());
-        let told = self.log.failed(function, reason.unwrap_or("unknown"));
-        if let Some(count) = count_and_thin_out(&self.panics).filter(|_| !told) {
-            let fields = [
-                ("function", function),
-                ("reason", reason.unwrap_or("unknown")),
-                ("panics", &count.to_string()),
-            ];
-            self.log
-                .write(Level::Error, "the plug-in panicked", &fields);
-        }
+        self.log.failed(function, reason.unwrap_or("unknown"));
         if reason.is_none() {
             std::mem::forget(panic); // to drop a value of the author's could panic again
         }
@@ -54,12 +44,6 @@ impl Guard {
             format!("the plug-in panicked in {function}"),
         )
     }
-}
-
-/// Counts a panic, and gives its number if it is to be reported: a client may cause one with each request.
-pub fn count_and_thin_out(panics: &AtomicU64) -> Option<u64> {
-    let count = panics.fetch_add(1, Ordering::Relaxed) + 1;
-    (count <= 16 || count.is_power_of_two()).then_some(count)
 }
 
 impl<P: Plugin> Instance<P> {

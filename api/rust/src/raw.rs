@@ -33,7 +33,7 @@ pub fn view(bytes: &[u8]) -> tenon_str {
     }
 }
 
-/// Members that an older host lacks are zero.
+/// Members beyond `bytes` are zero.
 unsafe fn prefix<T: Copy>(theirs: *const u8, bytes: usize) -> T {
     let mut own = MaybeUninit::<T>::zeroed();
     theirs.copy_to(own.as_mut_ptr().cast(), bytes.min(size_of::<T>()));

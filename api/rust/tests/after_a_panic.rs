@@ -105,25 +105,36 @@ extern "C" fn silent_log(_: *mut c_void, _: *const c_char) -> *const c_void {
     std::ptr::addr_of!(LOG).cast()
 }
 
-/// Gives the table of one kind and the `self` of a new instance to `test`.
-unsafe fn with<T>(iid: &str, test: impl FnOnce(&T, *mut c_void)) {
+unsafe fn create(abi_minor: u16, out: &mut *const tenon_plugin) -> tenon_status {
     let text = |text| CString::new(text).unwrap();
     let factory = tenon_plugin_entry.get_factory.unwrap()(text(TENON_FACTORY_IID).as_ptr());
     let create = (*factory.cast::<tenon_factory>()).create.unwrap();
     let host = tenon_host {
+        abi_major: TENON_ABI_MAJOR,
+        abi_minor,
         get_interface: Some(silent_log),
         ..sized()
     };
+    create(text(Brittle::ID).as_ptr(), &host, out, null_mut())
+}
+
+/// Gives the table of one kind and the `self` of a new instance to `test`.
+unsafe fn with<T>(iid: &str, test: impl FnOnce(&T, *mut c_void)) {
+    let text = |text| CString::new(text).unwrap();
     let mut made = null();
-    assert_eq!(
-        create(text(Brittle::ID).as_ptr(), &host, &mut made, null_mut()),
-        TENON_OK
-    );
+    assert_eq!(create(TENON_ABI_MINOR, &mut made), TENON_OK);
     let plugin = *made;
     assert_eq!(plugin.init.unwrap()(plugin.self_, null_mut()), TENON_OK);
     let table = plugin.get_interface.unwrap()(plugin.self_, text(iid).as_ptr());
     test(&*table.cast(), plugin.self_);
     plugin.destroy.unwrap()(plugin.self_);
+}
+
+#[test]
+fn an_older_host_which_might_not_hear_of_a_panic_gets_no_instance() {
+    let mut made = null();
+    let status = unsafe { create(TENON_ABI_MINOR - 1, &mut made) };
+    assert_eq!((status, made), (TENON_INCOMPATIBLE, null()));
 }
 
 #[test]

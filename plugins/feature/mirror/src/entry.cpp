@@ -113,11 +113,8 @@ class MirrorFeature {
         options_(read_options(host.config())),
         namesrv_(fmt::to_string(fmt::join(options_.namesrv, ";"))) {}
 
-  tenon_status attach(const tenon_host_feature* api, tenon_error* err) {
+  tenon_status attach(const tenon_host_feature* api, tenon_error* /*err*/) {
     feature::Broker& broker = broker_.emplace(host_, api);
-    if (broker.api().note_cut == nullptr) {
-      return plugin::fail(err, TENON_INCOMPATIBLE, "the broker is older than this feature");
-    }
     std::random_device random;
     shared_.emplace(Shared{options_,
                            local_.emplace(broker),

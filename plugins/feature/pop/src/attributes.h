@@ -28,9 +28,6 @@ inline void declare_attributes(const tenon_host_feature& api) {
             sizeof one, table, plugin::str(key), {}, {}, min, max, TENON_ATTRIBUTE_NUMBER, 0};
         api.declare_attribute(api.ctx, &one);
       };
-  if (api.declare_attribute == nullptr) {  // a broker of ABI 1.3 knows them itself
-    return;
-  }
   // A message inside a batch may name a lite topic, which no property trigger sees.
   const tenon_attribute type{sizeof type,
                              TENON_CONFIG_TOPIC,

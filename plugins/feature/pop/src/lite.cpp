@@ -43,9 +43,8 @@ void notify_unsubscribed(const Core& core, const Place& place, std::string_view 
   request.code = proto::RequestCode::kNotifyUnsubscribeLite;
   request.fields = fields.data();
   request.field_count = fields.size();
-  if (const tenon_host_feature& api = core.broker.api(); api.notify_consumer != nullptr) {
-    api.notify_consumer(api.ctx, plugin::str(place.group), plugin::str(client), &request);
-  }
+  const tenon_host_feature& api = core.broker.api();
+  api.notify_consumer(api.ctx, plugin::str(place.group), plugin::str(client), &request);
 }
 
 /// Moves a consumer group past expired messages.

@@ -118,9 +118,7 @@ Result<> check_lite_parent(feature::Broker& broker,
 }
 
 bool LiteQueues::manageable() const noexcept {
-  const tenon_host_feature& api = broker_.api();
-  return api.delete_lmqs != nullptr && api.log->list_lmqs != nullptr &&
-         broker_.log().info().lmq_max > 0;
+  return broker_.api().log->list_lmqs != nullptr && broker_.log().info().lmq_max > 0;
 }
 
 void LiteQueues::visit(std::string_view prefix,

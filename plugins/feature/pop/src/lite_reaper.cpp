@@ -26,9 +26,7 @@ constexpr int kPausePerSearch = 30;
 LiteReaper::LiteReaper(feature::Broker& broker, PopService& service)
     : broker_(broker),
       service_(service) {
-  if (broker.api().declare_capability != nullptr) {
-    broker.api().declare_capability(broker.api().ctx, plugin::str(kLmqDeletion));
-  }
+  broker.api().declare_capability(broker.api().ctx, plugin::str(kLmqDeletion));
 }
 
 void LiteReaper::start() {

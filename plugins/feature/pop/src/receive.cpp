@@ -160,7 +160,7 @@ class BatchCollector {
   /// An interceptor may withhold a message from this consumer, which must not count as an attempt.
   bool is_withheld(const Stored& record) {
     const tenon_host_feature& api = core_.broker.api();
-    if (!checks_records_ || api.may_deliver == nullptr) {
+    if (!checks_records_) {
       return false;
     }
     std::int32_t code = Status::kSystemError;

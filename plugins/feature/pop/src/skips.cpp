@@ -73,7 +73,7 @@ void SkipJournal::changed(const tenon_change& change,
   if (change.kind == TENON_CHANGE_GROUP_DELETED) {
     group_deleted(plugin::text(change.group));
   }
-  if (change.kind != TENON_CHANGE_OFFSET || change.size < sizeof change) {
+  if (change.kind != TENON_CHANGE_OFFSET) {
     return;
   }
   const Queue queue{plugin::text(change.group), plugin::text(change.topic), change.queue_id};

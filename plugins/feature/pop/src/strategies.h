@@ -56,7 +56,7 @@ class Strategies {
   Result<std::vector<std::uint32_t>> ask(const std::string& name, const tenon_allocate& in) const;
 
   const feature::Broker& broker_;
-  tenon_host_allocators allocators_{};  ///< all zero before ABI 1.5
+  tenon_host_allocators allocators_{};  ///< all zero under the kit, which has none
   mutable std::mutex mutex_{};
   Failures failures_{};  ///< by group, and topic with the index of the member
   Failures unknown_{};   ///< by group and what the client asks for

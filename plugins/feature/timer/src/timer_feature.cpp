@@ -65,9 +65,7 @@ class TimerFeature {
     }
     broker.declare_topic(proto::kTimerTopic, enabled_ ? 1 : 0);
     broker.declare_topic(proto::kOutboxTopic, 0);
-    if (broker.api().declare_capability != nullptr) {
-      broker.api().declare_capability(broker.api().ctx, plugin::str(kOutboxCapability));
-    }
+    broker.api().declare_capability(broker.api().ctx, plugin::str(kOutboxCapability));
     broker.declare_watch(proto::kTimerTopic);
     tenon_claim recalls{};
     recalls.code = proto::RequestCode::kRecallMessage;

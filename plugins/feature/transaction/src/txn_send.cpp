@@ -38,8 +38,7 @@ tenon_status route_as_plain(const Broker& broker,
 /// A committed message keeps TRAN_MSG and PGROUP. A producer that begins a transaction with it puts
 /// its own group there, or it could not end it.
 bool is_sent_on(std::string_view properties, const tenon_verdict& verdict) noexcept {
-  const std::string_view sender =
-      verdict.size >= sizeof verdict ? plugin::text(verdict.producer_group) : "";
+  const std::string_view sender = plugin::text(verdict.producer_group);
   return !sender.empty() && has_waited_before(properties) &&
          proto::find_property(properties, proto::prop::kProducerGroup).value_or(sender) != sender;
 }

@@ -10,9 +10,6 @@ namespace {
 tenon_host_feature adopt_broker(const tenon_host_feature* theirs) {
   tenon_host_feature api;
   tenon_adopt(&api, sizeof api, theirs);
-  if (!TENON_HAS(&api, tenon_host_feature, notify)) {
-    throw plugin::Failure(TENON_INCOMPATIBLE, "the broker is older than this feature");
-  }
   return api;
 }
 

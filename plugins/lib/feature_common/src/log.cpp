@@ -51,17 +51,6 @@ void Log::append(std::span<const tenon_record> records,
       }
     }
   }
-  if (all.empty() || api_.append_from == nullptr) {  // a broker of ABI 1.4 appends in any case
-    api_.append(api_.ctx,
-                tenure(),
-                flags,
-                records.data(),
-                sizeof(tenon_record),
-                records.size(),
-                results.data(),
-                sizeof(tenon_append_result));
-    return;
-  }
   api_.append_from(api_.ctx,
                    tenure(),
                    flags,

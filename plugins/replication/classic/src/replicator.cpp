@@ -37,9 +37,6 @@ Replicator::Replicator(plugin::Host& host)
 }
 
 tenon_status Replicator::bind(const tenon_storage* log, void* log_self, tenon_error*) {
-  if (!TENON_HAS(&host_.replication, tenon_host_replication, call_peer)) {
-    throw plugin::Failure(TENON_INCOMPATIBLE, "the host lacks the replication service of ABI 1.2");
-  }
   log_.bind(log, log_self);
   return TENON_OK;
 }

@@ -99,11 +99,8 @@ Transport::Handlers RaftPlugin::handlers() {
 
 tenon_status RaftPlugin::bind(const tenon_storage* log, void* log_self, tenon_error* err) {
   const std::string directory = host_.directory(TENON_DIR_PRIVATE);
-  if (!TENON_HAS(&host_.replication, tenon_host_replication, export_metadata) ||
-      directory.empty()) {
-    return plugin::fail(err,
-                        TENON_INCOMPATIBLE,
-                        "the host offers no replication service of ABI 1.2 or no directory");
+  if (directory.empty()) {
+    return plugin::fail(err, TENON_INCOMPATIBLE, "the host offers no directory for Raft's files");
   }
   log_.emplace(log, log_self, host_.directory(TENON_DIR_STORE_ROOT));
   files_.emplace(directory);

@@ -144,10 +144,8 @@ class GrpcService {
   ~GrpcService() { feature::end_log_route(host_); }
 
   void activate() {
-    if (!TENON_HAS(&api_.broker, tenon_host_broker, settings) ||
-        !TENON_HAS(&api_.channels, tenon_host_channel, cancel)) {
-      throw plugin::Failure(TENON_INCOMPATIBLE,
-                            "it runs only as a [[service]] of a broker with plug-in ABI 1.3");
+    if (api_.broker.size == 0 || api_.channels.size == 0) {
+      throw plugin::Failure(TENON_INCOMPATIBLE, "it runs only as a [[service]] of a broker");
     }
     ServerOptions options = options_;
     auto settings = broker_settings(host_, api_);

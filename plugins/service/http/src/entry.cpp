@@ -190,10 +190,9 @@ class HttpService {
   ~HttpService() { feature::end_log_route(host_); }
 
   void activate() {
-    if (!TENON_HAS(&api_.broker, tenon_host_broker, settings) ||
-        !TENON_HAS(&api_.channels, tenon_host_channel, close)) {
+    if (api_.broker.size == 0 || api_.channels.size == 0) {
       throw plugin::Failure(TENON_INCOMPATIBLE,
-                            "it runs only as a [[service]] of a broker with plug-in ABI 1.3");
+                            "it runs only as a [[service]] of a broker or name server");
     }
     const auto https =
         https_context(tls::server_options_of(BrokerLink(host_, api_, {}).settings()));

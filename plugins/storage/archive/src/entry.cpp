@@ -84,9 +84,6 @@ class ArchivePlugin : public OptionKeys {
           err, TENON_INVALID, "tenon.archive is a [[storage_wrapper]], no [[feature]]");
     }
     feature::Broker& broker = broker_.emplace(host_, api);
-    if (broker.api().declare_attribute == nullptr || host_.storage.loaded == nullptr) {
-      return plugin::fail(err, TENON_INCOMPATIBLE, "the broker is older than this plug-in");
-    }
     declare_attributes(broker.api());
     declare_queue_choice(broker.api());
     broker.declare_topic(kMarkerTopic, 0);

@@ -109,6 +109,20 @@ TEST_SUITE("host/refusal") {
     CHECK(refusal(test::plugin_file("test.host.wrongmajor")).code == Errc::kIncompatible);
   }
 
+  TEST_CASE("the C++ wrapper makes no instance for a host of an older ABI") {
+    const auto& factory =
+        *static_cast<const tenon_factory*>(test_services_entry.get_factory(TENON_FACTORY_IID));
+    tenon_host host{};
+    host.size = sizeof host;
+    host.abi_major = TENON_ABI_MAJOR;
+    host.abi_minor = 6;
+    const tenon_plugin* made = nullptr;
+    tenon::plugin::ErrorText error;
+    CHECK(factory.create("test.services", &host, &made, error.raw()) == TENON_INCOMPATIBLE);
+    CHECK(error.text() == "built for ABI 1.7, but the host has only 1.6; upgrade the host");
+    CHECK(made == nullptr);
+  }
+
   TEST_CASE("init of the entry fails or throws") {
     const auto failed = refusal(test::plugin_file("test.host.entryinit"));
     CHECK(failed.code == Errc::kDenied);

@@ -196,13 +196,9 @@ class Host {
   void info(std::string_view line, Pairs p = {}) const noexcept { log(TENON_LOG_INFO, line, p); }
   void warn(std::string_view line, Pairs p = {}) const noexcept { log(TENON_LOG_WARN, line, p); }
   void error(std::string_view line, Pairs p = {}) const noexcept { log(TENON_LOG_ERROR, line, p); }
-  /// See tenon_host_log.failed. The glue calls it for exceptions. An older host gets a log line.
+  /// See tenon_host_log.failed. The glue calls it for exceptions.
   void failed(std::string_view function, std::string_view reason) const noexcept {
-    if (TENON_HAS(&log_api, tenon_host_log, failed)) {
-      log_api.failed(ctx(), str(function), str(reason));
-    } else {
-      error("the plug-in has failed", {{"function", function}, {"reason", reason}});
-    }
+    log_api.failed(ctx(), str(function), str(reason));
   }
 
   tenon_host api{};

@@ -9,6 +9,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <cstdio>
 #include <memory>
 #include <new>
 #include <optional>
@@ -271,6 +272,24 @@ constexpr tenon_descriptor descriptor_of() noexcept {
   return d;
 }
 
+/// A host of these headers' ABI or a later one has every function of the services that it offers, so
+/// the plug-in need not test for any.
+inline tenon_status check_host(const tenon_host& host, tenon_error* err) noexcept {
+  if (host.abi_minor >= TENON_ABI_MINOR) {
+    return TENON_OK;
+  }
+  char reason[128] = {};
+  static_cast<void>(
+      std::snprintf(reason,
+                    sizeof reason,
+                    "built for ABI %d.%d, but the host has only %d.%d; upgrade the host",
+                    TENON_ABI_MAJOR,
+                    TENON_ABI_MINOR,
+                    host.abi_major,
+                    host.abi_minor));
+  return tenon_fail(err, TENON_INCOMPATIBLE, reason);
+}
+
 /// The factory and the entry of a file that contains the plug-ins T...
 template <class... T>
 struct Module {
@@ -284,6 +303,9 @@ struct Module {
   static tenon_status make(const tenon_host* host,
                            const tenon_plugin** out,
                            tenon_error* err) noexcept {
+    if (const tenon_status status = check_host(*host, err); status < 0) {
+      return status;
+    }
     auto* h = new (std::nothrow) Holder<P>(host);
     if (h == nullptr) {
       return fail(err, TENON_NOMEM, "out of memory");
