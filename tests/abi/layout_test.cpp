@@ -6,6 +6,7 @@
 #include <doctest/doctest.h>
 
 #include <cstdio>
+#include <filesystem>
 #include <fstream>
 #include <iterator>
 #include <string>
@@ -29,9 +30,9 @@ std::string current_layout() {
   return out;
 }
 
-std::string baseline(int minor = TENON_ABI_MINOR) {
-  const std::string name = std::string(TENON_ABI_BASELINES) + "/" +
-                           std::to_string(TENON_ABI_MAJOR) + "." + std::to_string(minor) + ".txt";
+std::string baseline(const std::string& version = std::to_string(TENON_ABI_MAJOR) + "." +
+                                                  std::to_string(TENON_ABI_MINOR)) {
+  const std::string name = std::string(TENON_ABI_BASELINES) + "/" + version + ".txt";
   std::ifstream in(name);
   REQUIRE_MESSAGE(in.good(), "no baseline " << name << ", see api/abi/HISTORY.md");
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
@@ -58,10 +59,11 @@ TEST_SUITE("abi/layout") {
                       << all);
   }
 
-  TEST_CASE("earlier versions were only appended to") {
-    for (int minor = 0; minor < TENON_ABI_MINOR; ++minor) {
-      CAPTURE(minor);
-      CHECK(abi::compare_layouts(baseline(minor), current_layout()).verdict == Verdict::kAppended);
+  TEST_CASE("the headers only append to any baseline") {
+    for (const auto& file : std::filesystem::directory_iterator(TENON_ABI_BASELINES)) {
+      const std::string version = file.path().stem().string();
+      CAPTURE(version);
+      CHECK(abi::compare_layouts(baseline(version), current_layout()).verdict != Verdict::kBroken);
     }
   }
 
