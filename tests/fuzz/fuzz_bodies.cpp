@@ -6,7 +6,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
-#include "tenon/proto/json_check.h"
+#include "tenon/proto/json_dialect.h"
 #include "tenon/proto/roster.h"
 
 #include <cstdint>

@@ -13,6 +13,7 @@
 #include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/json_file.h"
+#include "tenon/base/text.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
 
@@ -70,8 +71,8 @@ BrokerConfig config() {
 std::set<std::pair<std::string, std::string>> others(std::string_view text,
                                                      const std::set<std::string_view>& own) {
   std::set<std::pair<std::string, std::string>> found;
-  const auto document =
-      proto::JsonDocument::parse(text.substr(text.starts_with("\xef\xbb\xbf") ? 3 : 0));
+  const auto plain = skip_byte_order_mark(text);
+  const auto document = proto::JsonDocument::parse(plain ? plain.value() : text);
   if (!document.has_value()) {
     return found;
   }

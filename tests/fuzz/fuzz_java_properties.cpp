@@ -16,13 +16,14 @@ using namespace tenon;
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   static const app::ConfigSchema kSchema = app::broker_schema();
-  const auto text = decode_text({reinterpret_cast<const char*>(data), size});
+  const auto text = decode_text({reinterpret_cast<const char*>(data), size}, IfNotUtf8::kKeep);
   if (!text) {
     return 0;
   }
-  for (const Property& property : parse_java_properties(utf8_or_latin1(text.value()))) {
+  for (const Property& property : parse_java_properties(text.value())) {
     TENON_CHECK(!property.name.empty() && property.line > 0, "no name or no line");
     TENON_CHECK(trim_blanks(property.value) == property.value, "blanks around a value");
+    TENON_CHECK(is_utf8(latin1_value(property)), "Java's value is no text");
     if (property.name == "tls.config.file") {
       return 0;  // would open any file of this machine
     }

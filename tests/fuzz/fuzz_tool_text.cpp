@@ -3,6 +3,7 @@
 
 #include "tenon/base/check.h"
 #include "tenon/base/escape.h"
+#include "tenon/base/text.h"
 #include "tenon/proto/json.h"
 
 #include <algorithm>
@@ -15,9 +16,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const std::string text(reinterpret_cast<const char*>(data), size);
   const std::string safe = escape_controls(text);
   const auto is_control = [](unsigned char c) { return c < 0x20 || c == 0x7f; };
-  TENON_CHECK(proto::is_utf8(safe) && std::none_of(safe.begin(), safe.end(), is_control), "unsafe");
+  TENON_CHECK(is_utf8(safe) && std::none_of(safe.begin(), safe.end(), is_control), "unsafe");
   TENON_CHECK(escape_controls(safe) == safe, "escaped twice");
-  if (proto::is_utf8(text)) {
+  if (is_utf8(text)) {
     const auto parsed = proto::JsonDocument::parse('[' + quote_text(text) + ']');
     TENON_CHECK(parsed && parsed.value().root().at(0).string() == text, "not its JSON string");
   }

@@ -23,9 +23,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   half.properties = {data, size};
   const std::string question = txn_http::question_about(half);
   const auto parsed = proto::JsonDocument::parse(question);
-  TENON_CHECK(parsed.has_value() && proto::is_utf8(question), "the question is no JSON");
+  TENON_CHECK(parsed.has_value() && is_utf8(question), "the question is no JSON");
   const proto::JsonNode root = parsed.value().root();
   TENON_CHECK(root.size() == 6 && root["topic"].string() == "Orders", "text became structure");
-  TENON_CHECK(!proto::is_utf8(text) || root["group"].string() == text, "text has changed");
+  TENON_CHECK(!is_utf8(text) || root["group"].string() == text, "text has changed");
   return 0;
 }

@@ -77,7 +77,7 @@ def apply(ctx):
     assert "only 2 of 3" in site.apply(SHOP, "--broker-groups", 3, code=1).err
     assert site.exported() == empty
     assert "-secret" not in site.apply(SHOP).out + site("export").out
-    assert site.apply(SHOP.replace("\n", "\r\n"), encoding="utf-16").out.startswith("nothing to do")
+    assert site.apply(SHOP.replace("\n", "\r\n"), encoding="utf-8-sig").out.startswith("nothing to do")
     full = site.exported("--broker-name", "broker-b")
     assert full["topics"] == {
         "Orders": {"queues": 4, "permission": 6, "attributes": {"message.type": "FIFO"}},

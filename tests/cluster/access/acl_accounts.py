@@ -32,7 +32,7 @@ def file_forms(ctx):
     forms = [
         lambda t: t.encode(),
         lambda t: t.replace("\n", "\r\n").encode("utf-8-sig"),
-        lambda t: t.encode("utf-16"),
+        lambda t: ("# \u8d26\u53f7\n" + t).encode("gbk"),
         lambda t: t.encode("latin-1"),
         lambda t: t.replace("\n", "\r").encode(),
         lambda t: ("---\nglobalWhiteRemoteAddresses:\n" + t + "  groupPerms:\n  whiteRemoteAddress:\n...\n").encode(),
@@ -86,12 +86,17 @@ def file_errors(ctx):
         (HEAD + "\tsecretKey: hidden-4\n", "line 6: not valid YAML"),
         (HEAD + '  secretKey: "hidden-5\n', "line 7: the file ends inside a value"),
         (HEAD + "  secretKey: 'hidden-6\n  admin: false\n  ", "line 8: the file ends inside a value"),
+        (
+            (good + "  topicPerms: [\u8ba2\u5355=DENY]\n").encode("gbk"),
+            "line 7: topicPerms has a control character or is not UTF-8; save the file as UTF-8",
+        ),
         ("# nothing\n", "line 1: the file is empty"),
         (",", "line 1: "),
     ]:
         error = load(broker, text)
         assert error and f"{broker.file}, {cause}" in error and "hidden" not in error, (text, error)
         done(broker.ask(APP, remoting.CHECK_CLIENT))
+    assert f"{broker.file}: it is UTF-16" in load(broker, good.encode("utf-16"))
     assert "hidden" not in broker.output()
     for server in (guarded.Broker(ctx), guarded.NameServer(ctx)):
 

@@ -383,7 +383,7 @@ def tool(ctx):
         return json.loads(result.stdout) if "--json" in args else " ".join(text.split())
 
     assert (
-        tenon("user", "create", "shop", "--password-file", "-", stdin=(SHOP[1] + "\r\n").encode("utf-16"))
+        tenon("user", "create", "shop", "--password-file", "-", stdin=(SHOP[1] + "\r\n").encode("utf-8-sig"))
         == "BROKER USER RESULT broker-a shop done broker-b shop done"
     )
     tenon("acl", "allow", "shop", "pub,sub", "Topic:shop-*", "Group:shop", "--from", "127.0.0.0/24,10.0.0.1")
@@ -424,6 +424,7 @@ def tool(ctx):
         (("user", "update", "shop"), b""),
         (("acl", "delete", "shop"), b""),
         (("user", "create", "x", "--password-file", "-"), b"two\nlines"),
+        (("user", "create", "x", "--password-file", "-"), "caf\u00e9".encode("latin-1")),
     ]:
         tenon(*args, stdin=stdin, code=2)
     tenon("acl", "delete", "shop", "--all")

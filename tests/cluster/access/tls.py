@@ -238,7 +238,7 @@ def bad_files(ctx):
     openssl("x509", "-in", good.certificate, "-out", der, "-outform", "DER")
     for change, words in (
         ({"certificate": missing}, f"certificate {missing}: No such file"),
-        ({"certificate": der}, f"{der}: holds no certificate in PEM format"),
+        ({"certificate": der}, f"{der}: is not in PEM format; convert it from DER"),
         ({"certificate": folder}, f"{folder}: is a directory"),
         ({"key": missing}, f"key {missing}: No such file"),
         ({"key": good.certificate}, "holds no private key"),

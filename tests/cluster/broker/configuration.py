@@ -367,6 +367,21 @@ def files_in_gbk(ctx):
     refused(folder, "b.toml", b"# " + word, "b.toml:1:", "save the file as UTF-8")
 
 
+@case("values-in-utf-8")
+def values_in_utf8(ctx):
+    """Java reads other characters than the author sees, so a path could mean either of two directories."""
+    folder = ctx.temp("files")
+    escapes = r"write \u6570\u636e, or \u00e6\u0095\u00b0\u00e6\u008d\u00ae to keep"
+    for text in ("storePathRootDir=/srv/\u6570\u636e/a", "base=/srv/\u6570\u636e\nstorePathRootDir=${base}/a"):
+        refused(folder, "broker.conf", text, "broker.conf:", "storePathRootDir has UTF-8 characters in line 1", escapes)
+    for text in (
+        r"storePathRootDir=/srv/\u6570\u636e/store",
+        "# \u6570\u636e\nremark=\u6570\u636e\n" + r"storePathRootDir=/srv/\u6570\u636e/store",
+        "-Duser.home=/srv/\u6570\u636e\nstorePathRootDir=${user.home}/store",
+    ):
+        assert converted(folder, text)["broker"]["store_root"] == "/srv/\u6570\u636e/store", text
+
+
 @case("check-agrees-with-start")
 def check_agrees(ctx):
     """Options and kinds of plug-ins, rules between keys, and RocketMQ's names in TOML."""
@@ -426,16 +441,16 @@ def however_saved(ctx):
 
     def variants(text):
         yield from (text.replace("\n", end) for end in ("\r\n", "\r", " \t\n"))
-        yield from (text.encode(codec) for codec in ("utf-8-sig", "utf-16", "utf-16-be", "utf-16-le", "utf-32"))
+        yield text.encode("utf-8-sig")
         yield text.rstrip()
 
     folder = ctx.temp("files")
-    conf = "brokerName=b\n# caf\u00e9\nregionId=S\u00fcd\nmessageDelayLevel=1s 2s\nlistenPort=7\n"
+    conf = "brokerName=b\n# caf\u00e9\nregionId=S\\u00fcd\nmessageDelayLevel=1s 2s\nlistenPort=7\n"
     wanted = converted(folder, conf)
     assert wanted["broker"]["region_id"] == "S\u00fcd" and wanted["broker"]["port"] == 7
     for content in (
         *variants(conf),
-        conf.encode("latin-1"),
+        conf.replace("\\u00fc", "\u00fc").encode("latin-1"),
         conf.replace("=", "\u00a0=\u00a0"),
         conf.replace("\n", "\n\u3000"),
     ):
@@ -457,6 +472,8 @@ def however_saved(ctx):
     ), result
     refused(folder, "b.toml", '[broker]\nname = "caf\u00e9"'.encode("latin-1"), "b.toml:", "utf-8")
     refused(folder, "broker.conf", b"brokerName=b\n\0\0\0", "line 2 has a NUL byte")
+    for codec in ("utf-16", "utf-16-be", "utf-16-le", "utf-32"):
+        refused(folder, "broker.conf", conf.encode(codec), "broker.conf: ", "UTF-16", "as UTF-8")
 
 
 @case("toml-addresses-and-environment")

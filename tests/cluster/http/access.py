@@ -319,11 +319,12 @@ def request_bodies(ctx):
         ("v1/dead-letters/discard", '{"group": "G", "all": true, "letters": "0"}', "must be an array"),
         ("v1/dead-letters/discard", '{"group": "G", "ids": ["a"], "until_ms": 1}', "only with all"),
         ("v1/messages/send", '{"topic": "Pay", "body": "é"}'.encode("latin-1"), "not UTF-8"),
+        ("v1/messages/send", '{"topic": "Pay", "body": "é"}'.encode("utf-16"), "UTF-16"),
         ("v1/messages/send", '{"topic": "Pay", "body": "x", "dry_run": true}', "dry_run"),
     ):
         response = post(name, body)
         assert response.status == 400 and words in response.text, (body, response)
-    for encoding in ("utf-8-sig", "utf-16"):
+    for encoding in ("utf-8-sig", "utf-8"):
         assert (
             post("v1/messages/send", '{"topic": "Pay", "body": "NaN é", "delay_ms": null}\r\n'.encode(encoding)).status
             == 200

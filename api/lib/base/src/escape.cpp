@@ -13,8 +13,9 @@ bool steers_display(utf::code_point c) {
          (c >= 0x2066 && c <= 0x2069);
 }
 
-/// @param marked  characters that get a backslash
-std::string with_escapes(std::string_view text, std::string_view keep, std::string_view marked) {
+/// @param is_escaped  takes a code point
+/// @param marked      characters that get a backslash
+std::string with_escapes(std::string_view text, const auto& is_escaped, std::string_view marked) {
   std::string out;
   out.reserve(text.size());
   for (auto at = text.begin(); at != text.end();) {
@@ -23,7 +24,7 @@ std::string with_escapes(std::string_view text, std::string_view keep, std::stri
     if (c == utf::illegal || c == utf::incomplete) {
       out += fmt::format("\\x{:02x}", static_cast<unsigned char>(*first));
       at = first + 1;
-    } else if (!steers_display(c) || keep.find(*first) != std::string_view::npos) {
+    } else if (!is_escaped(c)) {
       if (marked.find(*first) != std::string_view::npos) {
         out += '\\';
       }
@@ -41,11 +42,19 @@ std::string with_escapes(std::string_view text, std::string_view keep, std::stri
 }  // namespace
 
 std::string escape_controls(std::string_view text, std::string_view keep) {
-  return with_escapes(text, keep, {});
+  const auto is_escaped = [keep](utf::code_point c) {
+    return steers_display(c) &&
+           (c > 0x7f || keep.find(static_cast<char>(c)) == std::string_view::npos);
+  };
+  return with_escapes(text, is_escaped, {});
+}
+
+std::string escape_non_utf8(std::string_view text) {
+  return with_escapes(text, [](utf::code_point) { return false; }, {});
 }
 
 std::string quote_text(std::string_view text) {
-  return '"' + with_escapes(text, {}, "\"\\") + '"';
+  return '"' + with_escapes(text, steers_display, "\"\\") + '"';
 }
 
 std::string quote_if_needed(std::string_view text) {

@@ -2,6 +2,7 @@
 
 #include "tenon/base/crc32.h"
 #include "tenon/base/log.h"
+#include "tenon/base/text.h"
 
 #include <fmt/format.h>
 
@@ -59,12 +60,11 @@ Result<std::string> read_text_file(const std::filesystem::path& path) {
     return Error{Errc::kCorrupt,
                  "its checksum differs, though nobody has written it; check the disk"};
   }
-  if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff")) {
-    return Error{Errc::kCorrupt, fmt::format("{} is in UTF-16; save it as UTF-8", path.string())};
+  const auto plain = skip_byte_order_mark(text);
+  if (!plain) {
+    return Error{Errc::kCorrupt, fmt::format("{}: {}", path.string(), plain.error().detail)};
   }
-  if (text.starts_with("\xef\xbb\xbf")) {
-    text.erase(0, 3);
-  }
+  text.erase(0, text.size() - plain.value().size());
   return text;
 }
 

@@ -75,6 +75,7 @@ Property split_property(std::string_view line, std::uint32_t number) {
   Property out{.line = number};
   out.name = unescape_property(line.substr(0, end), out.bad_escape);
   out.value = unescape_property(value, out.bad_escape);
+  out.written = trim_blanks(value);
   return out;
 }
 
@@ -99,6 +100,14 @@ std::vector<Property> parse_java_properties(std::string_view text) {
     }
   }
   return out;
+}
+
+std::string latin1_value(const Property& property) {
+  // The bytes of ISO 8859-1 are the first 256 code points.
+  const auto* bytes = reinterpret_cast<const unsigned char*>(property.written.data());
+  const std::u32string letters(bytes, bytes + property.written.size());
+  bool ignored = false;
+  return unescape_property(boost::locale::conv::utf_to_utf<char>(letters), ignored);
 }
 
 }  // namespace tenon

@@ -1,81 +1,68 @@
 #include "tenon/base/text.h"
 
-#include <boost/locale/encoding_utf.hpp>
+#include <boost/algorithm/string/replace.hpp>
+#include <boost/locale/utf.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstdint>
 #include <cstdio>
 #include <memory>
 
 namespace tenon {
 namespace {
 
-namespace conv = boost::locale::conv;
-using namespace std::string_view_literals;
+namespace utf = boost::locale::utf;
 
-template <class Unit>
-Result<std::string> wide_to_utf8(std::string_view bytes, bool big_endian) {
-  const Error broken{Errc::kInvalid,
-                     fmt::format("broken UTF-{}; save the file as UTF-8", 8 * sizeof(Unit))};
-  if (bytes.size() % sizeof(Unit) != 0) {
-    return broken;
-  }
-  std::basic_string<Unit> units;
-  for (std::size_t at = 0; at < bytes.size(); at += sizeof(Unit)) {
-    std::uint32_t unit = 0;
-    for (std::size_t i = 0; i < sizeof(Unit); ++i) {
-      const char byte = bytes[at + (big_endian ? i : sizeof(Unit) - 1 - i)];
-      unit = unit << 8 | static_cast<unsigned char>(byte);
+/// @return the size if all is UTF-8
+std::size_t first_invalid_byte(std::string_view bytes) noexcept {
+  for (auto at = bytes.begin(); at != bytes.end();) {
+    const auto first = at;
+    if (!utf::is_valid_codepoint(utf::utf_traits<char>::decode(at, bytes.end()))) {
+      return static_cast<std::size_t>(first - bytes.begin());
     }
-    units.push_back(static_cast<Unit>(unit));
   }
-  try {
-    return conv::utf_to_utf<char>(units, conv::stop);
-  } catch (const conv::conversion_error&) {
-    return broken;
-  }
+  return bytes.size();
 }
 
-Result<std::string> any_to_utf8(std::string_view bytes) {
-  if (bytes.starts_with("\xFF\xFE\0\0"sv) || bytes.starts_with("\0\0\xFE\xFF"sv)) {
-    return wide_to_utf8<char32_t>(bytes, bytes[0] == '\0');
-  }
-  // Without a byte order mark, the NUL in the first character shows the order.
-  if (bytes.starts_with("\xFF\xFE") || (bytes.size() > 1 && bytes[1] == '\0')) {
-    return wide_to_utf8<char16_t>(bytes, false);
-  }
-  if (bytes.starts_with("\xFE\xFF") || bytes.starts_with('\0')) {
-    return wide_to_utf8<char16_t>(bytes, true);
-  }
-  return std::string(bytes);
+Error not_text(std::string_view text, std::size_t at, std::string_view cause) {
+  return {Errc::kInvalid,
+          fmt::format("line {} {}; save the file as UTF-8",
+                      1 + std::ranges::count(text.substr(0, at), '\n'),
+                      cause)};
 }
 
 }  // namespace
 
-Result<std::string> decode_text(std::string_view bytes) {
-  constexpr std::string_view kMark = "\xEF\xBB\xBF";
-  TENON_TRY(const std::string utf8, any_to_utf8(bytes));
-  std::string out;
-  for (std::string_view rest = utf8; !rest.empty();) {
-    // Files that were joined have a mark at the start of each.
-    if ((out.empty() || out.back() == '\n') && rest.starts_with(kMark)) {
-      rest.remove_prefix(kMark.size());
-    } else if (rest.front() == '\0') {
-      return Error{Errc::kInvalid,
-                   fmt::format("line {} has a NUL byte, so this is not a text file",
-                               1 + std::count(out.begin(), out.end(), '\n'))};
-    } else {
-      out.push_back(rest.front() == '\r' ? '\n' : rest.front());
-      rest.remove_prefix(rest.starts_with("\r\n") ? 2 : 1);
-    }
-  }
-  return out;
+bool is_utf8(std::string_view bytes) noexcept {
+  return first_invalid_byte(bytes) == bytes.size();
 }
 
-Result<std::string> load_text(const std::filesystem::path& path, std::size_t max_bytes) {
+Result<std::string_view> skip_byte_order_mark(std::string_view bytes) {
+  constexpr std::string_view kMark = "\xEF\xBB\xBF";
+  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF")) {
+    return Error{Errc::kInvalid, "it is UTF-16 or UTF-32; save it as UTF-8"};
+  }
+  return bytes.substr(bytes.starts_with(kMark) ? kMark.size() : 0);
+}
+
+Result<std::string> decode_text(std::string_view bytes, IfNotUtf8 policy) {
+  TENON_TRY(const std::string_view plain, skip_byte_order_mark(bytes));
+  std::string text = boost::replace_all_copy(std::string(plain), "\r\n", "\n");
+  std::ranges::replace(text, '\r', '\n');
+  if (const std::size_t at = text.find('\0'); at != std::string::npos) {
+    return not_text(text, at, "has a NUL byte, as in UTF-16 or binary data");
+  }
+  if (policy == IfNotUtf8::kReject && !is_utf8(text)) {
+    return not_text(text, first_invalid_byte(text), "is not UTF-8");
+  }
+  return text;
+}
+
+Result<std::string> load_text(const std::filesystem::path& path,
+                              std::size_t max_bytes,
+                              IfNotUtf8 policy) {
   const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rbe"),
                                                              &std::fclose);
   if (!file) {
@@ -95,23 +82,11 @@ Result<std::string> load_text(const std::filesystem::path& path, std::size_t max
     const int error = errno;
     return os_error("read " + path.string(), error);
   }
-  auto text = decode_text(bytes);
+  auto text = decode_text(bytes, policy);
   if (!text) {
     text.error().detail.insert(0, path.string() + ": ");
   }
   return text;
-}
-
-std::string utf8_or_latin1(std::string_view bytes) {
-  std::string utf8 = conv::utf_to_utf<char>(std::string(bytes), conv::skip);
-  if (utf8 == bytes) {
-    return utf8;
-  }
-  std::u32string letters;
-  for (const char byte : bytes) {
-    letters.push_back(static_cast<unsigned char>(byte));
-  }
-  return conv::utf_to_utf<char>(letters);
 }
 
 std::string_view trim_blanks(std::string_view text) {

@@ -115,8 +115,8 @@ struct SafeText {
 /// and comments, where TOML has only ASCII, after a backslash in a multi-line string, and in whatever
 /// follows a number without a blank.
 SafeText safe_text(std::string_view text) {
-  std::size_t at = text.starts_with("\xEF\xBB\xBF") ? 3 : 0;
-  std::string safe(text.substr(0, at));
+  std::size_t at = 0;
+  std::string safe;
   for (std::size_t parts = 1; at < text.size();) {
     const char c = text[at];
     const auto next = c == '#' || c == '"' || c == '\'' ? skip_text(text, at) : at + 1;
@@ -266,7 +266,8 @@ Result<ConfigNode> parse_toml(std::string_view text, std::string_view name) {
         fmt::format(
             "{}: {} bytes, a configuration has at most {}", name, text.size(), kTomlMaxBytes)};
   }
-  TENON_TRY(const toml::table root, parse_bounded(text, name));
+  const auto plain = skip_byte_order_mark(text);
+  TENON_TRY(const toml::table root, parse_bounded(plain ? plain.value() : text, name));
   TENON_TRY(auto table, convert_table(root, name));
   ConfigNode out;
   out.file = name;

@@ -1,7 +1,6 @@
-#include "json_normalize.h"
-
 #include "tenon/proto/command.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/json_dialect.h"
 #include "tenon/proto/json_enum.h"
 #include "tenon/proto/limits.h"
 
@@ -28,7 +27,7 @@ json::value parse_standard(std::string_view text,
                            boost::system::error_code& error,
                            const json::storage_ptr& memory) {
   json::parse_options options;
-  options.max_depth = detail::kJsonDepthMax;
+  options.max_depth = kJsonDepthMax;
   options.allow_invalid_utf8 = true;
   return json::parse(json::string_view(text.data(), text.size()), error, memory, options);
 }
@@ -98,10 +97,13 @@ Result<JsonDocument> JsonDocument::parse(std::string_view text) {
     adopt(std::move(strict));
     return JsonDocument(std::move(tree));
   }
-  TENON_TRY(const std::string standard, detail::normalize_json(text));
+  const auto standard = normalize_json(text);
+  if (!standard) {
+    return Error{Errc::kInvalid, standard.error().detail};
+  }
   error.clear();
   tree->memory.release();  // what the first attempt built
-  json::value lenient = parse_standard(standard, error, &tree->memory);
+  json::value lenient = parse_standard(standard.value(), error, &tree->memory);
   if (error) {
     return Error{Errc::kInvalid, "JSON: " + error.message()};
   }

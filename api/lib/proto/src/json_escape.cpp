@@ -1,7 +1,5 @@
 #include "json_escape.h"
 
-#include "tenon/proto/json.h"
-
 #include <fmt/format.h>
 
 #include <array>
@@ -237,14 +235,3 @@ void append_json_clean(std::string& out, std::string_view text) {
 }
 
 }  // namespace tenon::proto::detail
-
-namespace tenon::proto {
-
-bool is_utf8(std::string_view text) noexcept {
-  for (std::size_t n = 1; n != 0 && !text.empty(); text.remove_prefix(n)) {
-    n = detail::first_character(text).size();
-  }
-  return text.empty();
-}
-
-}  // namespace tenon::proto

@@ -1,13 +1,13 @@
-#include "json_normalize.h"
-
 #include "json_escape.h"
 #include "json_scan.h"
 
 #include "tenon/base/escape.h"
-#include "tenon/proto/json_check.h"
+#include "tenon/proto/json_dialect.h"
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <charconv>
 #include <set>
 
 namespace tenon::proto::detail {
@@ -21,13 +21,26 @@ bool is_name_char(char c) noexcept {
          (static_cast<unsigned char>(c) & 0x80) != 0;
 }
 
+/// Of a key without quotes, which may be a number too.
+bool is_key_char(char c) noexcept {
+  return static_cast<unsigned char>(c) > ' ' &&
+         std::string_view("{}[],:\"'/").find(c) == std::string_view::npos;
+}
+
+bool is_type_suffix(char c) noexcept {
+  return std::string_view("LSBFD").find(c) != std::string_view::npos;
+}
+
+constexpr std::string_view kDate = "new Date(";
+
 class Normalizer {
  public:
   /// @param exact  see check_unambiguous_json()
-  Normalizer(std::string_view text, bool exact) noexcept
+  Normalizer(std::string_view text, const JsonDialect& dialect, bool exact) noexcept
       : begin_(text.data()),
         p_(text.data()),
         end_(text.data() + text.size()),
+        dialect_(dialect),
         exact_(exact) {}
 
   bool document(std::string& out) {
@@ -40,7 +53,7 @@ class Normalizer {
   Error error() const {
     const std::string near = member_.empty() ? "" : ", near the member " + member_;
     return Error{
-        Errc::kInvalid,
+        code_,
         fmt::format("{}{} at byte {}{}", exact_ ? "" : "JSON: ", reason_, p_ - begin_, near)};
   }
 
@@ -48,6 +61,18 @@ class Normalizer {
   bool fail(const char* reason) noexcept {
     reason_ = reason;
     return false;
+  }
+
+  bool too_deep() noexcept {
+    code_ = Errc::kLimit;
+    return fail("nesting too deep");
+  }
+
+  std::string_view rest() const noexcept { return {p_, end_}; }
+  bool accept(std::string_view text) noexcept {
+    const bool found = rest().starts_with(text);
+    p_ += found ? text.size() : 0;
+    return found;
   }
 
   void skip_space() noexcept {
@@ -59,12 +84,11 @@ class Normalizer {
       if (end_ - p_ < 2 || *p_ != '/') {
         return;
       }
-      const std::string_view rest(p_, static_cast<std::size_t>(end_ - p_));
       if (p_[1] == '/') {
-        const std::size_t stop = rest.find('\n');
+        const std::size_t stop = rest().find('\n');
         p_ = stop == std::string_view::npos ? end_ : p_ + stop;
       } else if (p_[1] == '*') {
-        const std::size_t stop = rest.find("*/", 2);
+        const std::size_t stop = rest().find("*/", 2);
         p_ = stop == std::string_view::npos ? end_ : p_ + stop + 2;
       } else {
         return;
@@ -81,9 +105,9 @@ class Normalizer {
     return p_ != end_ ? *p_ : '\0';
   }
 
-  bool value(std::string& out, int depth) {
-    if (depth > kJsonDepthMax) {
-      return fail("nesting too deep");
+  bool value(std::string& out, std::size_t depth) {
+    if (depth > dialect_.depth_max) {
+      return too_deep();
     }
     const char c = peek();
     switch (c) {
@@ -97,24 +121,34 @@ class Normalizer {
       default:
         break;
     }
+    if (dialect_.non_finite && (accept("Infinity") || accept("-Infinity"))) {
+      out.append(c == '-' ? "-1e999" : "1e999");
+      return true;
+    }
     if (is_digit(c) || c == '-' || c == '+') {
       return number(out);
     }
     return word(out, depth);
   }
 
-  bool word(std::string& out, int depth) {
+  bool word(std::string& out, std::size_t depth) {
+    if (!exact_ && accept(kDate)) {
+      return (p_ != end_ && number(out) && accept(")")) || fail("malformed date");
+    }
     const std::string_view name = take_name();
     if (name == "true" || name == "false" || name == "null") {
       out.append(name);
       return true;
     }
     if (name == "NaN" || name == "undefined") {
-      out.append("null");
+      out.append(dialect_.non_finite && name == "NaN" ? "[]" : "null");
       return !exact_ || fail("NaN or undefined in place of a value");
     }
     if ((name == "Set" || name == "TreeSet") && peek() == '[') {
       return array(out, depth + 1);
+    }
+    if (!exact_ && name == "x" && rest().starts_with('\'')) {
+      return string(out);
     }
     return fail("value expected");
   }
@@ -127,7 +161,7 @@ class Normalizer {
     return {start, static_cast<std::size_t>(p_ - start)};
   }
 
-  bool array(std::string& out, int depth) {
+  bool array(std::string& out, std::size_t depth) {
     ++p_;
     out.push_back('[');
     bool first = true;
@@ -155,7 +189,7 @@ class Normalizer {
     }
   }
 
-  bool object(std::string& out, int depth) {
+  bool object(std::string& out, std::size_t depth) {
     ++p_;
     out.push_back('{');
     std::set<std::string> names;
@@ -200,37 +234,40 @@ class Normalizer {
     }
   }
 
-  bool key(std::string& out, int depth) {
+  bool key(std::string& out, std::size_t depth) {
     const char c = *p_;
     if (c == '"' || c == '\'') {
       return string(out);
     }
-    if (c == '{') {
-      return object_key(out, depth);
+    if (c == '{' || c == '[' || rest().starts_with(kDate) || rest().starts_with("Set[") ||
+        rest().starts_with("TreeSet[")) {
+      return value_key(out, depth);
     }
-    const char* start = p_;
-    if (c == '-') {
-      ++p_;
-    }
-    if (take_name().empty()) {
+    std::string_view name(p_, std::find_if_not(p_, end_, is_key_char));
+    if (name.empty()) {
       return fail("member name expected");
     }
+    p_ += name.size();
+    if (!exact_ && name.size() > 1 && is_type_suffix(name.back()) && (is_digit(c) || c == '-') &&
+        name.find_first_not_of("+-.0123456789Ee") == name.size() - 1) {
+      name.remove_suffix(1);
+    }
     out.push_back('"');
-    append_json_escaped(out, {start, static_cast<std::size_t>(p_ - start)});
+    append_json_escaped(out, name);
     out.push_back('"');
     return true;
   }
 
-  bool object_key(std::string& out, int depth) {
+  bool value_key(std::string& out, std::size_t depth) {
     if (key_nesting_ >= kKeyNestingMax) {
       return fail("object key inside an object key");
     }
-    if (depth >= kJsonDepthMax) {
-      return fail("nesting too deep");
+    if (depth >= dialect_.depth_max) {
+      return too_deep();
     }
     std::string text;
     ++key_nesting_;
-    const bool good = object(text, depth + 1);
+    const bool good = value(text, depth);
     --key_nesting_;
     if (!good) {
       return false;
@@ -283,9 +320,9 @@ class Normalizer {
         ++p_;
       }
       out.append(start, p_);
-    } else if (!exact_ && p_ != end_ &&
-               std::string_view("LSBFD").find(*p_) != std::string_view::npos) {
-      ++p_;  // Type suffix of Java.
+    }
+    if (!exact_ && p_ != end_ && is_type_suffix(*p_)) {
+      ++p_;
     }
     return p_ == end_ || !is_name_char(*p_) || fail("character in a number");
   }
@@ -330,6 +367,10 @@ class Normalizer {
       }
       p_ = next;
       n = static_cast<std::size_t>(write_utf8(text, code_point) - text);
+    } else if (std::uint8_t byte = 0; !exact_ && c == 'x' && end_ - p_ >= 2 &&
+                                      std::from_chars(p_, p_ + 2, byte, 16).ptr == p_ + 2) {
+      p_ += 2;
+      n = static_cast<std::size_t>(write_utf8(text, byte) - text);
     } else if (!exact_ && c >= '0' && c <= '7') {
       text[0] = static_cast<char>(c - '0');
     } else {
@@ -348,31 +389,32 @@ class Normalizer {
   const char* begin_;
   const char* p_;
   const char* end_;
+  const JsonDialect dialect_;
   const bool exact_;
   std::string member_{};  ///< if exact: the last name, in quotes
   const char* reason_ = "";
+  Errc code_ = Errc::kInvalid;
   int key_nesting_ = 0;
 };
 
 }  // namespace
+}  // namespace tenon::proto::detail
 
-Result<std::string> normalize_json(std::string_view text) {
+namespace tenon::proto {
+
+Result<std::string> normalize_json(std::string_view text, const JsonDialect& dialect) {
   std::string out;
   out.reserve(text.size() + text.size() / 8);
-  Normalizer normalizer(text, false);
+  detail::Normalizer normalizer(text, dialect, false);
   if (!normalizer.document(out)) {
     return normalizer.error();
   }
   return out;
 }
 
-}  // namespace tenon::proto::detail
-
-namespace tenon::proto {
-
 Result<> check_unambiguous_json(std::string_view text) {
   std::string out;
-  detail::Normalizer normalizer(text, true);
+  detail::Normalizer normalizer(text, {}, true);
   return normalizer.document(out) ? Result<>(ok()) : normalizer.error();
 }
 

@@ -44,9 +44,11 @@ Result<std::string> read_pem(std::string_view what, const std::string& file) {
   if (std::error_code ignored; std::filesystem::is_directory(file, ignored)) {
     return bad_file(what, file, "is a directory");
   }
-  const Result<std::string> text = load_text(file, kPemMaxBytes);
+  // Tools write names in any encoding between the blocks.
+  const Result<std::string> text = load_text(file, kPemMaxBytes, IfNotUtf8::kKeep);
   if (text.has_error() && text.error().code == Errc::kInvalid) {
-    return std::string();  // binary, such as DER
+    return bad_file(
+        what, file, "is not in PEM format; convert it from DER, or from UTF-16 to UTF-8");
   }
   if (text.has_error()) {
     const int number = text.error().os_errno;

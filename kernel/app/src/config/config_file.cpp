@@ -201,7 +201,7 @@ Result<ConfigTree> load_config(const std::string& file,
                                std::string_view presets) {
   std::string text;
   if (!file.empty()) {
-    TENON_TRY(text, load_text(file, config::kTomlMaxBytes));
+    TENON_TRY(text, load_text(file, config::kTomlMaxBytes, IfNotUtf8::kKeep));
   }
   TENON_TRY(ConfigTree tree, parse_either(text, file, schema, problems));
   if (const auto foreign = apply_environment(tree.root, schema.keys, problems); !foreign.empty()) {
@@ -214,7 +214,7 @@ Result<ConfigTree> load_config(const std::string& file,
 }
 
 Result<std::string> convert_to_toml(const std::string& file, const ConfigSchema& schema) {
-  TENON_TRY(const std::string text, load_text(file, config::kTomlMaxBytes));
+  TENON_TRY(const std::string text, load_text(file, config::kTomlMaxBytes, IfNotUtf8::kKeep));
   if (signs_of(text, schema).table_header) {
     return Error{Errc::kInvalid,
                  fmt::format("{} has a [section], so it is not a properties file", file)};

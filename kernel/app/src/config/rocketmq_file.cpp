@@ -9,18 +9,66 @@
 #include "tenon/base/units.h"
 #include "tenon/config/toml.h"
 
+#include <boost/locale/encoding_utf.hpp>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <cstdlib>
 #include <iterator>
 #include <limits>
 #include <system_error>
+#include <type_traits>
 #include <utility>
 
 namespace tenon::app {
+namespace {
+
+/// An error shows no part of a secret. The name must tell, as plug-ins have keys of their own.
+bool is_secret_name(std::string_view name) {
+  const std::string lower = ascii_lower(name);
+  return std::ranges::any_of(std::array{"secret", "passw", "token", "credential", "user"},
+                             [&](auto word) { return lower.find(word) != std::string::npos; });
+}
+
+/// @param units  UTF-16, or the bytes of ISO 8859-1
+template <class Unit>
+std::string with_unicode_escapes(const std::basic_string<Unit>& units) {
+  std::string out;
+  for (const Unit each : units) {
+    const unsigned unit = static_cast<std::make_unsigned_t<Unit>>(each);
+    out += unit < 0x80 ? std::string(1, static_cast<char>(unit)) : fmt::format("\\u{:04x}", unit);
+  }
+  return out;
+}
+
+/// Java reads UTF-8 as other characters than its author sees. So a path may mean either of two
+/// directories, and only the operator knows which has the data.
+Result<> check_not_utf8(const Property& property) {
+  const std::string& written = property.written;
+  const auto is_ascii = [](unsigned char c) { return c < 0x80; };
+  const auto first = std::ranges::find_if_not(written, is_ascii);
+  if (first == written.end() || !is_utf8(written)) {
+    return ok();
+  }
+  const std::string cause = fmt::format(
+      "has UTF-8 characters in line {}, but Java reads this file as ISO 8859-1", property.line);
+  if (is_secret_name(property.name)) {
+    return Error{Errc::kInvalid, cause + "; write each as \\uXXXX"};
+  }
+  const std::string part(first,
+                         std::find_if_not(written.rbegin(), written.rend(), is_ascii).base());
+  return Error{Errc::kInvalid,
+               fmt::format("{}; for \"{}\" write {}, or {} to keep what a Java server made of it",
+                           cause,
+                           escape_controls(part),
+                           with_unicode_escapes(boost::locale::conv::utf_to_utf<char16_t>(part)),
+                           with_unicode_escapes(part))};
+}
+
+}  // namespace
 
 using As = KeyMapping::As;
 
@@ -74,19 +122,20 @@ ConfigTree RocketmqFile::convert(std::string_view text,
 }
 
 void RocketmqFile::add_properties(std::string_view content, const std::string& source) {
-  const std::string utf8 = utf8_or_latin1(content);
-  const bool latin1 = utf8 != content;
   std::vector<Property> properties;
-  for (Property& line : parse_java_properties(utf8)) {
+  for (Property& line : parse_java_properties(content)) {
+    line.name = escape_non_utf8(line.name);
+    if (!is_utf8(line.written)) {
+      line.value = latin1_value(line);
+      note(fmt::format("{}:{}: as in Java, the value of {} is read as ISO 8859-1",
+                       source,
+                       line.line,
+                       escape_controls(line.name)));
+    }
     std::ranges::move(unpack_jvm_options(std::move(line)), std::back_inserter(properties));
   }
   for (Property& property : properties) {
     const std::string name = property.name;
-    if (latin1 && std::ranges::any_of(property.value, [](char c) { return (c & 0x80) != 0; })) {
-      note(fmt::format("{} is not UTF-8, so the value of {} is read as ISO 8859-1",
-                       source,
-                       escape_controls(name)));
-    }
     Entry& entry = entries_[name];
     if (entry.property.line != 0 && entry.property.value != property.value) {
       note(fmt::format("{} is set more than once; {}:{} wins", name, source, property.line));
@@ -140,7 +189,7 @@ Result<std::string> RocketmqFile::variable(const std::string& name, int& budget)
   }
   if (const auto other = entries_.find(name); other != entries_.end()) {
     other->second.used = true;
-    return expand(name, other->second.property.value, budget);
+    return expand(other->second.property, budget);
   }
   if (name == "user.home") {
     return expand_home("~");
@@ -168,19 +217,13 @@ Result<std::string> RocketmqFile::substitute(std::string_view value, int& budget
   }
 }
 
-/// An error shows no part of a secret. The name must tell, as plug-ins have keys of their own.
-Result<std::string> RocketmqFile::expand(std::string_view name,
-                                         std::string_view value,
-                                         int& budget) {
-  auto expanded = substitute(value, budget);
-  const std::string lower = ascii_lower(name);
-  for (const std::string_view word : {"secret", "passw", "token", "credential", "user"}) {
-    if (!expanded && expanded.error().code == Errc::kNotFound &&
-        lower.find(word) != std::string::npos) {
-      return Error{Errc::kNotFound,
-                   "has ${...} with a name that is neither in this file nor in the environment; a "
-                   "secret with these characters must come from a variable"};
-    }
+Result<std::string> RocketmqFile::expand(const Property& property, int& budget) {
+  TENON_TRY(check_not_utf8(property));
+  auto expanded = substitute(property.value, budget);
+  if (!expanded && expanded.error().code == Errc::kNotFound && is_secret_name(property.name)) {
+    return Error{Errc::kNotFound,
+                 "has ${...} with a name that is neither in this file nor in the environment; a "
+                 "secret with these characters must come from a variable"};
   }
   return expanded;
 }
@@ -201,7 +244,7 @@ std::optional<std::string> RocketmqFile::text(std::string_view name) {
                      name));
   }
   int budget = kSubstitutionsMax;
-  auto value = expand(name, written, budget);
+  auto value = expand(found->second.property, budget);
   if (!value) {
     refuse(name, value.error().detail);
   }
@@ -250,7 +293,7 @@ std::optional<std::int64_t> RocketmqFile::integer(std::string_view name) {
 /// In Java these are system properties or lines of tls.properties.
 void RocketmqFile::derive_tls() {
   if (const auto path = text("tls.config.file")) {
-    if (const auto content = load_text(*path, config::kTomlMaxBytes)) {
+    if (const auto content = load_text(*path, config::kTomlMaxBytes, IfNotUtf8::kKeep)) {
       add_properties(content.value(), *path);
     } else {
       refuse("tls.config.file", "cannot be read: " + content.error().detail);

@@ -94,7 +94,7 @@ class RocketmqFile {
   void add_properties(std::string_view content, const std::string& source);
   ConfigNode position(std::string_view name) const;
   Result<std::string> substitute(std::string_view value, int& budget);
-  Result<std::string> expand(std::string_view name, std::string_view value, int& budget);
+  Result<std::string> expand(const Property& property, int& budget);
   Result<std::string> variable(const std::string& name, int& budget);
   void derive_tls();
   void derive_tls_client(bool enforcing);

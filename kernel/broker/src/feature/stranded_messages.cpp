@@ -25,7 +25,7 @@ struct WaitingTopic {
 
 /// The lines are described at Progress. Without a readable one, every stored message may wait.
 void read_done(WaitingTopic& waiting, const std::filesystem::path& file) {
-  const auto text = load_text(file, kProgressMaxBytes);
+  const auto text = load_text(file, kProgressMaxBytes, IfNotUtf8::kKeep);
   auto progress = text ? decode_progress(text.value(), {&waiting.kind, 1}) : text.error();
   if (!progress) {
     return;

@@ -37,7 +37,7 @@ std::string label_checksum(std::string_view json) {
 }
 
 Result<std::optional<Strategy>> read_label(const std::filesystem::path& path) {
-  const auto text = load_text(path, kLabelMaxBytes);
+  const auto text = load_text(path, kLabelMaxBytes, IfNotUtf8::kKeep);
   auto label = text ? decode_strategy(text.value()) : text.error();
   if (label) {
     return std::optional(std::move(label).value());

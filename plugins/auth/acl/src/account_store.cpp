@@ -2,6 +2,7 @@
 
 #include "accounts_text.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/file.h"
 #include "tenon/base/text.h"
 
@@ -28,7 +29,11 @@ Error too_large(const fs::path& path) {
           fmt::format("{} would have more than {} bytes", path.string(), kFileMaxBytes)};
 }
 
-Result<SnapshotPtr> parse_file(const fs::path& path, std::string text, const SnapshotPtr& earlier) {
+Result<SnapshotPtr> parse_file(const fs::path& path,
+                               const std::string& bytes,
+                               const SnapshotPtr& earlier) {
+  // A comment may be in any encoding, but replicas get the text as UTF-8.
+  std::string text = escape_non_utf8(bytes);
   if (text.size() > kFileMaxBytes) {
     return too_large(path);
   }
@@ -36,9 +41,11 @@ Result<SnapshotPtr> parse_file(const fs::path& path, std::string text, const Sna
     return earlier;
   }
   const Accounts none;
-  auto accounts = parse_changed_accounts(text, earlier != nullptr ? earlier->accounts : none);
+  auto accounts = parse_changed_accounts(bytes, earlier != nullptr ? earlier->accounts : none);
   if (!accounts) {
-    return Error{Errc::kInvalid, fmt::format("{}, {}", path.string(), accounts.error().detail)};
+    const std::string& cause = accounts.error().detail;
+    const std::string_view remedy = cause.ends_with("UTF-8") ? "; save the file as UTF-8" : "";
+    return Error{Errc::kInvalid, fmt::format("{}, {}{}", path.string(), cause, remedy)};
   }
   return std::make_shared<const Snapshot>(Snapshot{std::move(text), std::move(accounts).value()});
 }
@@ -117,7 +124,7 @@ AccountStore::Stamp AccountStore::stamp() const {
 }
 
 Result<SnapshotPtr> AccountStore::parse(std::string text, const SnapshotPtr& earlier) const {
-  return parse_file(file_, std::move(text), earlier);
+  return parse_file(file_, text, earlier);
 }
 
 Result<SnapshotPtr> AccountStore::print(Accounts accounts) const {
@@ -133,8 +140,7 @@ Result<SnapshotPtr> AccountStore::read() {
   std::vector<Part> parts;
   std::size_t bytes = 0;
   for (const fs::path& path : all) {
-    TENON_TRY(const std::string raw, load_text(path, kFileMaxBytes));
-    std::string text = utf8_or_latin1(raw);
+    TENON_TRY(const std::string text, load_text(path, kFileMaxBytes, IfNotUtf8::kKeep));
     // If all are empty, the last one is parsed, and its error says so.
     if (all.size() > 1 && (!parts.empty() || path != all.back()) && holds_nothing(text)) {
       continue;
@@ -144,7 +150,7 @@ Result<SnapshotPtr> AccountStore::read() {
     }
     const auto known = std::ranges::find(parts_, path, &Part::path);
     TENON_TRY(SnapshotPtr content,
-              parse_file(path, std::move(text), known != parts_.end() ? known->content : nullptr));
+              parse_file(path, text, known != parts_.end() ? known->content : nullptr));
     parts.push_back({path, std::move(content)});
   }
   if (std::ranges::equal(parts, parts_, {}, &Part::content, &Part::content)) {

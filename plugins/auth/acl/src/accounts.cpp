@@ -3,7 +3,6 @@
 #include "accounts_text.h"
 
 #include "tenon/base/text.h"
-#include "tenon/proto/json.h"
 
 #include <fmt/format.h>
 
@@ -44,7 +43,7 @@ Result<bool> parse_flag(std::string_view key, std::string_view text) {
 }  // namespace
 
 Result<> Account::set(std::string_view key, std::string_view value) {
-  if (has_control_character(value) || !proto::is_utf8(value)) {
+  if (has_control_character(value) || !is_utf8(value)) {
     return invalid(key, "has a control character or is not UTF-8");
   }
   if (key.ends_with("Key") || key == "username" || key == "password") {

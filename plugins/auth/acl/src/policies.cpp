@@ -3,7 +3,6 @@
 #include "accounts_text.h"
 
 #include "tenon/base/text.h"
-#include "tenon/proto/json.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -121,7 +120,7 @@ Result<Resource> Resource::parse(std::string_view text) {
   if (name.find('*') != std::string_view::npos) {
     return Error{Errc::kInvalid, "resource may have * only at its end"};
   }
-  if (has_control_character(name) || !proto::is_utf8(name)) {
+  if (has_control_character(name) || !is_utf8(name)) {
     return Error{Errc::kInvalid, "resource has a control character or is not UTF-8"};
   }
   return Resource{exact, static_cast<Kind>(kind), std::string(name)};

@@ -2,7 +2,9 @@
 
 #include "compile.h"
 #include "picker.h"
-#include "repair.h"
+
+#include "tenon/base/text.h"
+#include "tenon/proto/json_dialect.h"
 
 #include <algorithm>
 #include <functional>
@@ -16,6 +18,14 @@ using filter_sql92::Value;
 
 /// Bounds the passes over a body, and ends a cycle of references.
 constexpr int kReferencesMax = 4;
+
+/// Whether it is worth the rewriting: other bodies have no fields.
+bool begins_with_container(std::string_view body) {
+  const std::size_t first = body.find_first_not_of(" \t\r\n");
+  return first != std::string_view::npos &&
+         (body[first] == '{' || body[first] == '[' || body.starts_with("Set[") ||
+          body.starts_with("TreeSet["));
+}
 
 /// Picks again, at the targets, what has met a reference. @return false if one leads nowhere
 bool follow_references(std::string_view json,
@@ -68,14 +78,22 @@ Verdict Query::judge(std::string_view body, const BodyLimits& limits, std::strin
   if (body.size() > limits.bytes_max) {
     return Verdict::kTooLarge;
   }
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  body.remove_prefix(body.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
+  const auto plain = skip_byte_order_mark(body);
+  if (!plain) {
+    return Verdict::kNotJson;
+  }
+  body = plain.value();
 
   std::vector<Picked> picked;
   std::string repaired;
   Reading reading = pick(body, paths_, limits.depth_max, picked);
   if (reading == Reading::kNotJson && begins_with_container(body)) {
-    body = repaired = as_strict_json(body);
+    auto standard =
+        proto::normalize_json(body, {.depth_max = limits.depth_max, .non_finite = true});
+    if (!standard) {
+      return standard.error().code == Errc::kLimit ? Verdict::kTooDeep : Verdict::kNotJson;
+    }
+    body = repaired = std::move(standard).value();
     reading = pick(body, paths_, limits.depth_max, picked);
   }
   if (reading != Reading::kWhole) {

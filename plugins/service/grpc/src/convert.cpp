@@ -5,7 +5,6 @@
 #include "tenon/base/text.h"
 #include "tenon/proto/base64.h"
 #include "tenon/proto/command.h"
-#include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/tag_expression.h"
 #include "tenon/proto/topics.h"
@@ -89,7 +88,7 @@ bool is_plain_text(std::string_view text) {
     }
     before = byte;
   }
-  return proto::is_utf8(text);
+  return is_utf8(text);
 }
 
 bool is_plain_word(std::string_view text) {
@@ -223,7 +222,7 @@ std::string_view take_word(std::string_view& text, char separator = ' ') {
 
 /// A client cannot read a message with a text that is not UTF-8.
 std::string readable(std::string_view text) {
-  return is_printable_ascii(text) ? std::string(text) : utf8_or_latin1(text);
+  return is_printable_ascii(text) ? std::string(text) : escape_non_utf8(text);
 }
 
 /// @return the type that the property gives to its message, if any

@@ -1,5 +1,6 @@
 #include "calls.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/text.h"
 #include "tenon/proto/codes.h"
 #include "tenon/proto/properties.h"
@@ -230,7 +231,7 @@ Task<Status> recall_message(Context& context,
   recall.set("producerGroup", topic).set("topic", topic);
   recall.set("recallHandle", request.recall_handle());
   const Command recalled = co_await caller.ask(*broker_name, std::move(recall));
-  response.set_message_id(utf8_or_latin1(recalled.field("msgId")));
+  response.set_message_id(escape_non_utf8(recalled.field("msgId")));
   co_return status_of(recalled.code, recalled.remark);
 }
 

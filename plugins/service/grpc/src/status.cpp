@@ -1,6 +1,6 @@
 #include "status.h"
 
-#include "tenon/base/text.h"
+#include "tenon/base/escape.h"
 #include "tenon/proto/codes.h"
 #include "tenon/proto/remark_kind.h"
 
@@ -58,7 +58,7 @@ void Status::write_to(pb::Status& out) const {
     return;
   }
   // A client cannot read a response with a text that is not UTF-8.
-  out.set_message(text.empty() ? pb::Code_Name(code) : utf8_or_latin1(text));
+  out.set_message(text.empty() ? pb::Code_Name(code) : escape_non_utf8(text));
 }
 
 Status status_of(std::int32_t code, std::string_view remark) {

@@ -2,7 +2,7 @@
 
 #include "tenon/base/similar.h"
 #include "tenon/base/text.h"
-#include "tenon/proto/json_check.h"
+#include "tenon/proto/json_dialect.h"
 
 #include <fmt/format.h>
 
@@ -20,11 +20,8 @@ Error must_be(std::string_view key, std::string_view what) {
 
 Result<proto::JsonDocument> parse_arguments(std::string_view body) {
   auto document = [body]() -> Result<proto::JsonDocument> {
-    // Decoding would also change the line ends inside of a string.
-    const bool as_it_is = body.starts_with('{') && body.find('\0') == std::string_view::npos;
-    TENON_TRY(const std::string text,
-              as_it_is ? Result<std::string>(std::string(body)) : decode_text(body));
-    if (!proto::is_utf8(text)) {
+    TENON_TRY(const std::string_view text, skip_byte_order_mark(body));
+    if (!is_utf8(text)) {
       return Error{Errc::kInvalid, "it is not UTF-8"};
     }
     TENON_TRY(proto::check_unambiguous_json(text));

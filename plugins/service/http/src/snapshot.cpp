@@ -3,7 +3,6 @@
 #include "thread_times.h"
 
 #include "tenon/base/escape.h"
-#include "tenon/base/text.h"
 
 #include <fmt/format.h>
 

@@ -37,8 +37,7 @@ Result<Answer> read_answer(unsigned status, std::string_view body) {
   if (status != 200 && status != 201) {
     return Error{Errc::kInvalid, "HTTP status " + std::to_string(status)};
   }
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  body = trim_blanks(body.substr(body.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0));
+  body = trim_blanks(body);
   // Web frameworks write a string or an enumerator as JSON.
   const bool quoted = body.size() >= 2 && body.starts_with('"') && body.ends_with('"');
   const std::string word = ascii_lower(quoted ? body.substr(1, body.size() - 2) : body);

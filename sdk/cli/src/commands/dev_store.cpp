@@ -24,7 +24,7 @@ std::filesystem::path topic_table_of(const std::filesystem::path& store) {
 /// A broker leaves a topic of its own name in its store.
 bool has_served_as(const std::filesystem::path& store, const std::string& name) {
   constexpr std::size_t kTableMaxBytes = std::size_t{256} << 20;
-  const auto text = load_text(topic_table_of(store), kTableMaxBytes);
+  const auto text = load_text(topic_table_of(store), kTableMaxBytes, IfNotUtf8::kKeep);
   const auto table = text ? proto::decode_topic_table(text.value()) : text.error();
   return table && table.value().topics.contains(name);
 }

@@ -3,6 +3,7 @@
 #include "remote/explain.h"
 
 #include "tenon/base/escape.h"
+#include "tenon/base/text.h"
 #include "tenon/ops/changes.h"
 #include "tenon/proto/properties.h"
 

@@ -3,6 +3,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
+#include "tenon/base/text.h"
 #include "tenon/ops/changes.h"
 #include "tenon/proto/properties.h"
 #include "tenon/store_tool/dump.h"

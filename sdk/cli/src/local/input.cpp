@@ -80,10 +80,11 @@ Result<std::optional<std::string>> Input::line(std::size_t max_bytes) {
   std::string_view text = std::string_view(buffer_).substr(taken_, end - taken_);
   taken_ = std::min(end + 1, buffer_.size());
   if (std::exchange(first_line_, false)) {
-    if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF")) {
-      return Error{Errc::kInvalid, name_ + " is UTF-16; save it as UTF-8"};
+    const auto plain = skip_byte_order_mark(text);
+    if (!plain) {
+      return Error{Errc::kInvalid, name_ + ": " + plain.error().detail};
     }
-    text.remove_prefix(text.starts_with("\xEF\xBB\xBF") ? 3 : 0);
+    text = plain.value();
   }
   text.remove_suffix(text.ends_with('\r') ? 1 : 0);
   return std::optional<std::string>(text);
@@ -95,8 +96,11 @@ Result<std::string> read_password(const std::string& path,
   constexpr std::size_t kPasswordFileMaxBytes = 4096;
   TENON_TRY(const auto input, Input::open(path, stop));
   TENON_TRY(const std::string bytes, input->all(kPasswordFileMaxBytes));
-  TENON_TRY(const std::string text, decode_text(bytes));
-  const std::vector<std::string> lines = split_list(utf8_or_latin1(text), "\n");
+  const auto text = decode_text(bytes);
+  if (!text) {
+    return Error{Errc::kInvalid, fmt::format("{} {}: {}", what, path, text.error().detail)};
+  }
+  const std::vector<std::string> lines = split_list(text.value(), "\n");
   if (lines.size() != 1) {
     return Error{Errc::kInvalid, what + " must hold the password as its only line"};
   }

@@ -39,7 +39,7 @@ class Input {
   bool first_line_ = true;
 };
 
-/// The file's one line, however an editor has saved it. @param what  names the file in an error
+/// The one line of a UTF-8 file. @param what  names the file in an error
 Result<std::string> read_password(const std::string& path,
                                   const std::string& what,
                                   StopSignal& stop);

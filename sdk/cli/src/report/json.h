@@ -43,8 +43,6 @@ class Json {
   proto::JsonWriter writer_{text_, {.clean_utf8 = true}};
 };
 
-using proto::is_utf8;
-
 /// A JSON string with quotes. Bytes that are no UTF-8 become U+FFFD.
 std::string quote_json(std::string_view text);
 

@@ -1,5 +1,6 @@
 #include "tenon/base/text.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/properties.h"
 #include "tenon/base/resolve.h"
 
@@ -67,13 +68,34 @@ TEST_SUITE("base/text") {
       REQUIRE(properties_of(text) == fmt::format("1:{}={}|", name, value));
     }
   }
-  TEST_CASE("files decode to UTF-8 with plain line ends") {
-    CHECK(tenon::decode_text("\xEF\xBB\xBFx\r\ny\r\xEF\xBB\xBFz").value() == "x\ny\nz");
-    CHECK(tenon::decode_text("\xFE\xFF\0x\xD8\x3D\xDE\x00"sv).value() == "x\xF0\x9F\x98\x80");
+  TEST_CASE("Java takes the bytes of a file for ISO 8859-1, beside escapes") {
+    const auto properties = tenon::parse_java_properties("a = \xE9\\u4e2d\xCA\\\\ ");
+    CHECK(tenon::latin1_value(properties.at(0)) == "\u00e9\u4e2d\u00ca\\");
+  }
+  TEST_CASE("UTF-8 loses its mark and gets plain line ends") {
+    CHECK(tenon::decode_text("\xEF\xBB\xBFx\r\ny\r\u4e2d").value() == "x\ny\n\u4e2d");
     CHECK(tenon::decode_text("").value().empty());
-    CHECK(tenon::decode_text("\xFF\xFEx"sv).has_error());
-    CHECK(tenon::decode_text("\xFF\xFE\x3D\xD8x\0"sv).has_error());
-    CHECK(tenon::utf8_or_latin1("\xE9") == tenon::utf8_or_latin1("\xC3\xA9"));
+  }
+  TEST_CASE("other encodings are rejected with the cause") {
+    using tenon::IfNotUtf8;
+    const auto cause = [](std::string_view bytes, IfNotUtf8 policy) {
+      const auto text = tenon::decode_text(bytes, policy);
+      return text ? "none" : text.error().detail;
+    };
+    for (const IfNotUtf8 policy : {IfNotUtf8::kReject, IfNotUtf8::kKeep}) {
+      CHECK(cause("\xFF\xFEx\0"sv, policy).starts_with("it is UTF-16"));
+      CHECK(cause("\xFE\xFF\0x"sv, policy).starts_with("it is UTF-16"));
+      CHECK(cause("x\0"sv, policy).starts_with("line 1 has a NUL byte"));
+    }
+    for (const std::string bad :
+         {"\x80", "\xc0\x80", "\xed\xa0\x80", "\xf4\x90\x80\x80", "\xe8\xae"}) {
+      CHECK(cause("x\r\n" + bad, IfNotUtf8::kReject) ==
+            "line 2 is not UTF-8; save the file as UTF-8");
+      CHECK(tenon::decode_text(bad, IfNotUtf8::kKeep).value() == bad);
+    }
+  }
+  TEST_CASE("escaping what is not UTF-8 leaves the rest alone") {
+    CHECK(tenon::escape_non_utf8("\u4e2d\n\xff\xe8\xae") == "\u4e2d\n\\xff\\xe8\\xae");
   }
   TEST_CASE("lists of name servers") {
     CHECK(tenon::split_name_servers("\xC2\xA0x:1 ;;http://[::1]:2/;") ==

@@ -44,6 +44,7 @@ TEST_SUITE("proto/json") {
     CHECK(reparsed("{\"a\":1.}") == R"({"a":1})");
     CHECK(reparsed("{\"a\":007}") == R"({"a":7})");
     CHECK(reparsed("{\"a\":1L}") == R"({"a":1})");
+    CHECK(reparsed("{1.5:1.0E2F,7L:new Date(5)}") == R"({"1.5":100.0,"7":5})");
     CHECK(reparsed("/*c*/{\"a\":1}//x") == R"({"a":1})");
     CHECK(reparsed("{\"a\":NaN}") == R"({"a":null})");
     CHECK(reparsed(R"({"a":"\ud800"})") == "{\"a\":\"\uFFFD\"}");
@@ -78,7 +79,7 @@ TEST_SUITE("proto/json") {
                              "+",         "1e",
                              "1x",        "{}x",
                              "[1 2]",     "{\"a\":1 \"b\":2}",
-                             "{1.5:2}",   "/*",
+                             "{a=2}",     "/*",
                              "/",         ",",
                              "nul",       "{{}",
                              "{{}:}",     "{{1:2}}"}) {

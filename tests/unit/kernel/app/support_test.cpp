@@ -93,10 +93,6 @@ TEST_SUITE("app/json") {
               .text() ==
           "{\"\\u0008\\u001f\x7f\xef\xbf\xbd\":\"\xc2\x80\xe2\x80\xa8\xef\xbf\xbd\xef\xbf\xbd\"}");
     CHECK(quote_json("a\xff") == "\"a\xef\xbf\xbd\"");
-    CHECK(is_utf8("订单"));
-    for (const char* bad : {"\x80", "\xc0\x80", "\xed\xa0\x80", "\xf4\x90\x80\x80", "\xe8\xae"}) {
-      CHECK_FALSE(is_utf8(bad));
-    }
   }
   TEST_CASE("numbers that JSON does not have are null") {
     CHECK(Json().value(std::nan("")).text() == "null");

@@ -142,6 +142,8 @@ TEST_SUITE("plugins/filter_json") {
              std::pair{R"(m:{'k':'it\'s "so"'})", R"(m.k = 'it''s "so"')"},
              std::pair{R"("m":['\1\v\x1F',x'0A'])", "m[0] = '\1\v\x1f' AND m[1] = '0A'"},
              std::pair{R"("m":[1L,1.5F,2D,3S,4B])", "m[0] = 1 AND m[1] = 1.5 AND m[4] = 4"},
+             std::pair{R"("m":{a-b:1.0E2F,new Date(5):6,Set[1]:7})", "m.`a-b` = 100 AND m.`5` = 6"},
+             std::pair{R"("m":[1,/* two */2,])", "m[1] = 2"},
              std::pair{R"("m":Set[1,TreeSet[new Date(5)]])", "m[1][0] = 5"},
              std::pair{R"("m": [NaN, Infinity, -Infinity])",
                        "m[0] <> 0 AND m[1] > 1e300 AND m[2] < 0"},
@@ -204,5 +206,8 @@ TEST_SUITE("plugins/filter_json") {
     CHECK(query.judge(R"({"a":1})", {.bytes_max = 6}) == Verdict::kTooLarge);
     CHECK(query.judge(std::string(64, '[') + std::string(64, ']'), {}) == Verdict::kNo);
     CHECK(query.judge(std::string(65, '[') + std::string(65, ']'), {}) == Verdict::kTooDeep);
+    const std::string deep = "{a:1,b:" + std::string(100, '[') + std::string(100, ']') + "}";
+    CHECK(query.judge(deep, {}) == Verdict::kTooDeep);
+    CHECK(query.judge(deep, {.depth_max = 101}) == Verdict::kYes);
   }
 }

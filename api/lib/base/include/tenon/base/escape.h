@@ -13,8 +13,11 @@ namespace tenon {
 /// @param keep  ASCII control characters to leave as they are
 std::string escape_controls(std::string_view text, std::string_view keep = {});
 
-/// The same between double quotes, with quotes and backslashes escaped too. For UTF-8 input this is
-/// a JSON string.
+/// Writes only the bytes that are not UTF-8 as \xff, for a format that cannot carry them.
+std::string escape_non_utf8(std::string_view text);
+
+/// As escape_controls(), between double quotes, with quotes and backslashes escaped too. For UTF-8
+/// input this is a JSON string.
 std::string quote_text(std::string_view text);
 
 /// A value in a line of key=value pairs: as it is if it is one plain word, otherwise quoted.

@@ -34,7 +34,6 @@ struct JsonStyle {
                             ///< byte that is no UTF-8
 };
 
-bool is_utf8(std::string_view text) noexcept;
 /// Whether fastjson takes the two for one member: it ignores the letter case, '_' and '-'.
 bool same_member_name(std::string_view a, std::string_view b) noexcept;
 
