@@ -32,6 +32,7 @@ tenon_fuzz(fuzz_settings SOURCES fuzz_settings.cpp LINK tenon::broker tenon::pro
 tenon_fuzz(fuzz_broker_files SOURCES fuzz_broker_files.cpp LINK tenon::broker tenon::proto CORPUS corpus/broker_files INCLUDE ../../kernel/broker/src)
 tenon_fuzz(fuzz_trusted_time SOURCES fuzz_trusted_time.cpp LINK tenon::broker CORPUS corpus/trusted_time INCLUDE ../../kernel/broker/src)
 tenon_fuzz(fuzz_http_answer SOURCES fuzz_http_answer.cpp LINK tenon::sdk_static tenon::base CORPUS corpus/http_answer INCLUDE ../../sdk/src)
+tenon_fuzz(fuzz_credentials SOURCES fuzz_credentials.cpp LINK tenon::sdk_static tenon::base CORPUS corpus/credentials)
 tenon_fuzz(fuzz_txn_http SOURCES fuzz_txn_http.cpp LINK tenon::txn_http CORPUS corpus/txn_http)
 tenon_fuzz(fuzz_proxy_header SOURCES fuzz_proxy_header.cpp LINK tenon::net CORPUS corpus/proxy_header)
 tenon_fuzz(fuzz_raft SOURCES fuzz_raft.cpp ../unit/plugins/raft/model_disk.cpp LINK tenon::raft_formats CORPUS corpus/raft INCLUDE ../unit/plugins/raft)

@@ -66,7 +66,8 @@ def sources(ctx):
     run("--client-config", config, "group", "list", "--access-key", ADMIN[0], "--secret-key", ADMIN[1], env=application)
     run(*status, *ca, "--access-key", ADMIN[0], env={"TENON_SECRET_KEY": ADMIN[1]})
     run(*status, *ca, "--credentials-file", written(ctx, tools_yml), env=application)
-    run(*status, *ca, env={"TENON_CREDENTIALS_FILE": written(ctx, tools_yml, "utf-16-le")})
+    run(*status, *ca, env={"TENON_CREDENTIALS_FILE": written(ctx, tools_yml)})
+    assert "UTF-16" in run(*status, "--credentials-file", written(ctx, tools_yml, "utf-16-le"), code=2).err
     assert "add --tls" in run("--client-config", config, "topic", "list", env={"TENON_CLIENT_TLS": "off"}, code=1).err
     assert "not trusted" in run("--namesrv", servers.namesrv, "--tls", "topic", "list", code=1).err
     assert "without a secret key" in run(*status, "--access-key", "a", code=2).err

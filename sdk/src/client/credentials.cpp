@@ -2,41 +2,71 @@
 
 #include "client/errors.h"
 
+#include "tenon/base/properties.h"
 #include "tenon/base/text.h"
+#include "tenon/config/toml.h"
+#include "tenon/proto/json.h"
 
-#include <cctype>
+#include <boost/algorithm/string/replace.hpp>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
 #include <cstdlib>
+#include <optional>
 #include <string_view>
+#include <utility>
 
 namespace tenon::sdk {
 namespace {
 
 constexpr std::size_t kCredentialsFileMaxBytes = 1u << 20;
+constexpr std::array kCredentialKeys{std::pair{"accessKey", &Credentials::access_key},
+                                     std::pair{"secretKey", &Credentials::secret_key},
+                                     std::pair{"securityToken", &Credentials::security_token}};
 
-/// Without quotes, or up to a comment.
-std::string_view value_of(std::string_view text) {
-  text = trim_blanks(text);
-  if (!text.empty() && (text.front() == '"' || text.front() == '\'')) {
-    const std::size_t end = text.find(text.front(), 1);
-    return end == std::string_view::npos ? text : text.substr(1, end - 1);
+/// A value of YAML, TOML or properties. In quotes it is a string of TOML, as YAML's are too.
+std::optional<std::string> credential_value(const std::string& text) {
+  if (!text.starts_with('"') && !text.starts_with('\'')) {
+    // A comment needs a blank in front: secrets may contain the character.
+    return std::string(trim_blanks(text.substr(0, std::min(text.find(" #"), text.find("\t#")))));
   }
-  // A comment needs a blank in front: secrets may contain the character.
-  for (std::size_t i = 1; i < text.size(); ++i) {
-    if (text[i] == '#' && std::isspace(static_cast<unsigned char>(text[i - 1])) != 0) {
-      return trim_blanks(text.substr(0, i));
-    }
-  }
-  return text;
+  const auto root = config::parse_toml("v = " + text, "");
+  return root ? std::optional(std::get<std::string>(root.value().find("v")->value)) : std::nullopt;
 }
 
-/// "accessKey", "AccessKey", "access_key", "ACCESS-KEY".
-std::string* member(Credentials& c, std::string_view key) {
-  std::string name = ascii_lower(value_of(key));
-  std::erase_if(name, [](char letter) { return letter == '_' || letter == '-'; });
-  return name == "accesskey"       ? &c.access_key
-         : name == "secretkey"     ? &c.secret_key
-         : name == "securitytoken" ? &c.security_token
-                                   : nullptr;
+/// The parsers' own errors are not passed on, because they quote the text.
+tenon::Result<Credentials> parse_credentials(const std::string& text) {
+  Credentials out;
+  if (trim_blanks(text).starts_with('{')) {
+    const auto document = proto::JsonDocument::parse_body(text);
+    if (!document) {
+      return tenon::Error{tenon::Errc::kInvalid, "it begins with {, but is not JSON"};
+    }
+    for (const auto& [key, member] : kCredentialKeys) {
+      out.*member = document.value().root()[key].text().value_or("");
+    }
+    return out;
+  }
+  // The three formats agree on lines of a name and a value. As in YAML, only quotes have escapes.
+  for (Property& line : parse_java_properties(boost::replace_all_copy(text, "\\", "\\\\"))) {
+    std::erase_if(line.name, [](char c) { return c == '"' || c == '\''; });
+    for (const auto& [key, member] : kCredentialKeys) {
+      if (!proto::same_member_name(line.name, key)) {
+        continue;
+      }
+      const auto value = credential_value(line.value);
+      if (!value) {
+        return tenon::Error{tenon::Errc::kInvalid,
+                            fmt::format("line {}: check the quotes and backslashes of {}, and save "
+                                        "the file as UTF-8",
+                                        line.line,
+                                        key)};
+      }
+      out.*member = *value;
+    }
+  }
+  return out;
 }
 
 std::string variable(const char* name) {
@@ -48,20 +78,21 @@ std::string variable(const char* name) {
 }  // namespace
 
 Result<Credentials> Credentials::from_file(const std::string& path) {
-  const auto content = load_text(path, kCredentialsFileMaxBytes);
-  if (content.has_error()) {
-    return make_error(Errc::kInvalidArgument,
-                      "the credentials are not readable: " + content.error().detail);
+  const auto unreadable = [](const std::string& cause) {
+    return make_error(Errc::kInvalidArgument, "the credentials are not readable: " + cause);
+  };
+  const auto text = load_text(path, kCredentialsFileMaxBytes, IfNotUtf8::kKeep);
+  if (!text) {
+    return unreadable(text.error().detail);
   }
-  Credentials out;
-  for (const std::string& line : split_list(content.value(), "\n")) {
-    const std::string_view text = line;
-    const std::size_t at = text.find_first_of(":=");
-    if (text.front() == '#' || at == std::string_view::npos) {
-      continue;
-    }
-    if (std::string* slot = member(out, trim_blanks(text.substr(0, at)))) {
-      *slot = std::string(value_of(text.substr(at + 1)));
+  auto parsed = parse_credentials(text.value());
+  if (!parsed) {
+    return unreadable(path + ": " + parsed.error().detail);
+  }
+  Credentials out = std::move(parsed).value();
+  for (const auto& [key, member] : kCredentialKeys) {
+    if (!is_utf8(out.*member)) {
+      return unreadable(fmt::format("{}: {} is not UTF-8; save the file as UTF-8", path, key));
     }
   }
   if (out.access_key.empty() || out.secret_key.empty()) {

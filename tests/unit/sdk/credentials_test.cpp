@@ -192,6 +192,28 @@ TEST_SUITE("sdk/credentials") {
     CHECK(Credentials::from_file(half.path()).error().is(Errc::kInvalidArgument));
   }
 
+  TEST_CASE("files: JSON, marks, escapes, and comments in any encoding") {
+    CHECK(parsed(R"({"AccessKey": "a", "secret_key": "s\"t"})").secret_key == "s\"t");
+    CHECK(parsed("\uFEFFaccessKey: a # \xCA\xFD\nsecretKey: s").access_key == "a");
+    CHECK(parsed("secretKey: s\\t\\\naccessKey: a").secret_key == "s\\t\\");
+    CHECK(parsed("accessKey: a\n'secretKey': 's\\t'").secret_key == "s\\t");
+    CHECK(parsed("accessKey: a\nsecretKey: \"s\\\\t\\\"\"").secret_key == "s\\t\"");
+  }
+
+  TEST_CASE("an unreadable file is named with the cause, and without the secret") {
+    for (const auto& [text, cause] : {std::pair{"accessKey: a\nsecretKey: 'hidden", "line 2"},
+                                      std::pair{"accessKey: a\nsecretKey: hidden\xE9", "not UTF-8"},
+                                      std::pair{"{secretKey: hidden}", "not JSON"},
+                                      std::pair{"\xFF\xFEhidden", "UTF-16"}}) {
+      const TextFile file(text);
+      const std::string remark = Credentials::from_file(file.path()).error().remark;
+      CAPTURE(remark);
+      CHECK(remark.find(file.path()) != std::string::npos);
+      CHECK(remark.find(cause) != std::string::npos);
+      CHECK(remark.find("hidden") == std::string::npos);
+    }
+  }
+
   TEST_CASE("without any in the options the environment gives them; half of them is an error") {
     CHECK(Credentials::from_environment().value().empty());
     const Variable access("TENON_ACCESS_KEY", "env");

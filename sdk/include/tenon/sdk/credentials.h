@@ -18,9 +18,10 @@ struct Credentials {
 
   bool empty() const noexcept { return access_key.empty() && secret_key.empty(); }
 
-  /// Reads a file with the keys accessKey, secretKey and securityToken, one a line: YAML
-  /// (`accessKey: x`, as RocketMQ's tools.yml), properties or TOML (`accessKey = "x"`). Keys may
-  /// begin with a capital letter; other keys and sections are ignored. Thread: any.
+  /// Reads a UTF-8 file with the keys accessKey, secretKey and securityToken: JSON, or one a line
+  /// in YAML (`accessKey: x`, as RocketMQ's tools.yml), properties or TOML (`accessKey = "x"`). A
+  /// backslash is an escape only between double quotes. Keys may begin with a capital letter; other
+  /// keys and sections are ignored. Thread: any.
   /// @return kInvalidArgument if the file is not readable, or has no accessKey or no secretKey
   static TENON_SDK_API Result<Credentials> from_file(const std::string& path);
 
