@@ -606,14 +606,15 @@ def two_groups(ctx):
 
 @case("chinese")
 def chinese(ctx):
-    """The console follows the browser until the user chooses, leaves users' data alone, and reads GBK."""
+    """The console follows the browser until the user chooses, leaves users' data alone, and reads GBK on request."""
     web = Web(node(ctx, NameServer(ctx).start(), 0, "async"), writable=True)
     web.broker.start()
     long = "x" + "订单已支付" * 1000  # the list cuts it within a character
     with web.broker.client() as c:
         done(c.send("Topics", b"Delete", 0, {"TAGS": "Close", "KEYS": "{0}"}))
         done(c.send("Topics", long.encode("gbk"), 0))
-        done(c.send("Topics", b"\x08\xb6\xa9", 0))
+        done(c.send("Topics", b"\xca\xfe\xba\xbe", 0, {"TAGS": "class"}))
+        done(c.send("Topics", b"\xff\xd8", 0, {"TAGS": "jpeg"}))
     web.broker.wait_dispatched()
     b = Browser(ctx)
     b.devtools("Emulation.setUserAgentOverride", userAgent="Chromium", acceptLanguage="de,zh-CN,en")
@@ -626,9 +627,18 @@ def chinese(ctx):
     b.wait_text("dialog h2", "删除主题 Topics")
     b.click("dialog button", "取消")
     b.click("a", "浏览消息")
-    b.wait_text("tbody", "Close\t{0}\tDelete", "二进制")
+    b.wait_text("tbody", "Close\t{0}\tDelete", "class\t\t二进制")
+    b.click("tbody tr", "class")
+    b.wait_text("dialog pre", "ca fe ba be")
+    b.screenshot("binary")
+    b.click("dialog option", "GBK")
+    b.wait_text("dialog pre", "漱壕")
+    b.click("dialog button", "关闭")
+    b.click("tbody tr", "jpeg")
+    b.wait_text("dialog", "不是有效的 GBK", "ff d8")
+    b.click("dialog button", "关闭")
     b.click("tbody tr", "GBK x订单已支付")
-    b.wait_text("dialog", "按 GBK 解码", long)
+    b.wait_text("dialog", long)
     b.screenshot("chinese")
     assert b.download("dialog button", "下载")[1] == long.encode("gbk")
     b.click("dialog button", "复制")

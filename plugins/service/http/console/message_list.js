@@ -4,7 +4,7 @@ import * as f from "./format.js";
 import { tr } from "./language.js";
 import { translated } from "./sentences.js";
 import { copy, download, reporting } from "./take_away.js";
-import { check, empty, facts, fill, h, inside, link, modal, mono, notice, Table } from "./ui.js";
+import { check, empty, facts, fill, h, inside, link, modal, mono, notice, select, Table } from "./ui.js";
 
 /** Of each body in a list; the rest is fetched when the message is opened. */
 export const LISTED_BODY_BYTES = 2048;
@@ -28,13 +28,16 @@ function indented(text) {
   });
 }
 
-/** The text of a body in UTF-8, or else in GBK, which Java uses on Chinese Windows. A binary body gives undefined. */
+const ENCODINGS = ["GBK", "Big5", "Shift_JIS", "EUC-KR", "Windows-1252"];
+/** The reader's choice for bodies that are not UTF-8, until the page is reloaded; empty for binary. */
+let encoding = "";
+
+/** The text of a body, or undefined if it is neither in UTF-8 nor in the chosen encoding. */
 function textOf(m) {
-  if (m.body !== undefined || m.body_compressed) return m.body;
+  if (m.body !== undefined || m.body_compressed || !encoding) return m.body;
   try {
     // A body that is cut may end within a character.
-    const text = new TextDecoder("gb18030", { fatal: true }).decode(bytesOf(m.body_hex), { stream: m.body_cut });
-    return /[\0-\x08\x0e-\x1f\x7f\p{Private_Use}]/u.test(text) ? undefined : text;
+    return new TextDecoder(encoding, { fatal: true }).decode(bytesOf(m.body_hex), { stream: m.body_cut });
   } catch {
     return undefined;
   }
@@ -69,11 +72,12 @@ function bodyButtons(m) {
 /** The beginning of a body, for one line. */
 export function bodyLine(m, text = m.body) {
   if (m.body !== undefined) return mono(text.slice(0, 300));
-  const gbk = textOf(m);
-  return gbk ? [h("span.muted", "GBK "), mono(gbk.slice(0, 300))] : h("span.muted", tr("binary"));
+  const decoded = textOf(m);
+  return decoded ? [h("span.muted", `${encoding} `), mono(decoded.slice(0, 300))] : h("span.muted", tr("binary"));
 }
 
-export function showMessage(m) {
+/** The parts of a message's dialog that depend on the encoding. */
+function bodyView(m) {
   const plain = m.body ?? m.body_hex.slice(0, 8192).replace(/../g, "$& ").replace(/.{48}/g, "$&\n");
   const text = textOf(m);
   const pretty = text === undefined ? plain : indented(text);
@@ -88,6 +92,31 @@ export function showMessage(m) {
     tr("As stored"),
     h("input", { onchange: (event) => show(event.target.checked ? plain : pretty) }),
   );
+  const isInvalid = encoding && text === undefined;
+  return {
+    remarks: [m.body_compressed ? tr(", compressed") : isInvalid && tr(", not valid {0}", encoding), cut],
+    controls: [pretty !== plain && asStored, bodyButtons(m)],
+    body,
+  };
+}
+
+/** onEncoding() is called when the reader has chosen another encoding. */
+export function showMessage(m, onEncoding) {
+  const [remarks, controls, body] = [h("span.muted"), h("div.bar.end"), h("div")];
+  const draw = () => {
+    const view = bodyView(m);
+    remarks.replaceChildren(h("span", f.bytes(m.body_bytes), view.remarks));
+    controls.replaceChildren(h("div.bar", view.controls));
+    body.replaceChildren(view.body);
+  };
+  const choice = select("encoding", [["", tr("binary")], ...ENCODINGS.map((name) => [name])], encoding);
+  choice.ariaLabel = tr("Encoding");
+  choice.onchange = () => {
+    encoding = choice.value;
+    draw();
+    onEncoding?.();
+  };
+  draw();
   const { UNIQ_KEY: _, ...properties } = m.properties;
   const dialog = modal(
     "dialog.large",
@@ -114,19 +143,7 @@ export function showMessage(m) {
           : []),
         ...Object.entries(properties).map(([name, value]) => [mono(name), mono(value)]),
       ]),
-      h(
-        "div.bar",
-        h("b", tr("Body")),
-        h(
-          "span.muted",
-          f.bytes(m.body_bytes),
-          m.body_compressed
-            ? tr(", compressed")
-            : m.body === undefined && (text ? tr(", read as GBK") : tr(", binary")),
-          cut,
-        ),
-        h("div.bar.end", pretty !== plain && asStored, bodyButtons(m)),
-      ),
+      h("div.bar", h("b", tr("Body")), m.body === undefined && !m.body_compressed && choice, remarks, controls),
       body,
     ),
   );
@@ -151,7 +168,7 @@ export class MessageList {
     const open = async (m) => {
       const place = { topic, broker: m.broker, queue_id: m.queue_id, offset: m.queue_offset, limit: 1 };
       const longer = topic && m.body_cut && (await call("messages/browse", place).catch(() => null))?.messages[0];
-      showMessage(longer?.offset_id === m.offset_id ? longer : m);
+      showMessage(longer?.offset_id === m.offset_id ? longer : m, () => this.table.show(this.messages));
     };
     this.table = new Table(
       [
