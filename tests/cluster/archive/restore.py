@@ -266,18 +266,6 @@ def behind_deletion(ctx):
     assert send_code(master) == 0 and REJECTS not in ever_found(master)
 
 
-@case("an-idle-restored-broker-writes-catalogs")
-def idle(ctx):
-    """Only a recent catalog keeps an old broker of release 1.2 from deleting."""
-    old, bucket = lone(ctx, queues=1)
-    archived(old, "old", 1)
-    old.stop()
-    seen = set(bucket.catalogs())
-    count = len(seen)
-    restored(ctx, bucket, upload_every="1h", delete_after="500ms").start()
-    wait_for("five catalogs", lambda: seen.update(bucket.catalogs()) or len(seen) >= count + 5)
-
-
 class Consumer:
     """Keeps its position over the loss of its broker, as RocketMQ's clients do."""
 

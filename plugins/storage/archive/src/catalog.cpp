@@ -14,7 +14,7 @@ namespace {
 constexpr std::uint32_t kCatalogMagic = 0x544E4143;  // TNAC
 constexpr std::size_t kCatalogHeadBytes = 8 + kPartBytes;
 constexpr std::string_view kCatalogDirectory = "/catalog/";
-// Release 1.2 ignores what follows the size in a marker.
+// One of these may follow the size in a marker.
 constexpr std::string_view kRestored = " restored ";
 constexpr std::string_view kRehearsal = " rehearsal";
 

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <tuple>
-#include <utility>
 
 namespace tenon::archive {
 namespace {
@@ -42,13 +41,7 @@ Result<bool> Ownership::claim(Catalog& draft) {
   if (!later_.empty()) {
     return replaced_by(later_);
   }
-  if (std::exchange(sequence_, draft.sequence) != draft.sequence) {
-    sequence_ms_ = now_ms;
-  }
-  // Release 1.2 knows no generations, but deletes nothing while another writer's catalog is recent.
-  const bool has_aged = draft.sequence >= kGenerationCatalogs && !draft.topics.empty() &&
-                        now_ms - sequence_ms_ >= context_.options.delete_after_ms / 2;
-  return draft.self.generation > 0 || has_aged;
+  return draft.self.generation > 0;
 }
 
 Result<> Ownership::confirm(const Catalog& draft, std::span<const ListedObject> catalogs) {

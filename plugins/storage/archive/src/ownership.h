@@ -26,8 +26,6 @@ class Ownership {
   const Context& context_;
   std::optional<std::int64_t> listed_ms_{};
   std::string later_{};  ///< a catalog of a later generation
-  std::uint64_t sequence_ = 0;
-  std::int64_t sequence_ms_ = 0;  ///< since when the draft has had that
 };
 
 }  // namespace tenon::archive

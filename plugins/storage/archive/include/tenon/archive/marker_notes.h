@@ -1,5 +1,5 @@
-// What a marker says beside the name of its catalog, in properties that release 1.2 ignores. With
-// them the log can expire while the catalog can be neither read nor replaced.
+// What a marker says beside the name of its catalog, in its properties. With them the
+// log can expire while the catalog can be neither read nor replaced.
 #pragma once
 
 #include <cstddef>
@@ -26,7 +26,7 @@ struct MarkerNotes {
   std::string properties() const;
 };
 
-/// Malformed notes say nothing, like those of release 1.2.
+/// Malformed or absent notes say nothing.
 MarkerNotes parse_marker_notes(std::string_view properties);
 
 }  // namespace tenon::archive
