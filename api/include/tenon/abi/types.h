@@ -12,6 +12,8 @@
  *   [io]          the host's network threads, concurrent; never blocks, target below 50 microseconds
  *   [worker]      the host's worker pool, concurrent; may block on disk
  *   [any-thread]  concurrent from anywhere, plug-in threads included; never blocks
+ * The [io] calls of one connection come one at a time, but can change threads, even to a service's
+ * own. So keep no state of a connection in thread-local storage.
  * Two calls with the same serial tag on one instance never overlap and happen before each other. */
 #ifndef TENON_ABI_TYPES_H
 #define TENON_ABI_TYPES_H

@@ -156,9 +156,9 @@ bool IoThreadImpl::try_stand_in(const std::function<void()>& fn) {
 
 void IoThreadImpl::hand_over(std::function<void()> fn) {
   if (IoThreadImpl* const here = current();
-      here != nullptr && here->in_scope() && here->handed_to_ == nullptr) {
-    here->handed_to_ = this;
-    here->handed_ = std::move(fn);
+      here != nullptr && here->in_scope() && here->deferred_target_ == nullptr) {
+    here->deferred_target_ = this;
+    here->deferred_task_ = std::move(fn);
   } else {
     post(std::move(fn));
   }
@@ -166,9 +166,9 @@ void IoThreadImpl::hand_over(std::function<void()> fn) {
 
 void IoThreadImpl::end_event() {
   using Steady = std::chrono::steady_clock;
-  for (serve_marked(); handed_to_ != nullptr; serve_marked()) {
-    IoThreadImpl& target = *std::exchange(handed_to_, nullptr);
-    std::function<void()> fn = std::exchange(handed_, nullptr);
+  for (serve_marked(); deferred_target_ != nullptr; serve_marked()) {
+    IoThreadImpl& target = *std::exchange(deferred_target_, nullptr);
+    std::function<void()> fn = std::exchange(deferred_task_, nullptr);
     if (&target == this) {
       run_task(fn);
     } else if (const auto began = Steady::now();

@@ -154,8 +154,8 @@ class IoThreadImpl final : public IoThread, public std::enable_shared_from_this<
   std::recursive_mutex turn_{};
   // Of the thread itself or its stand-in, whichever has the turn:
   int scope_depth_ = 0;
-  IoThreadImpl* handed_to_ = nullptr;  ///< by this event, with the next
-  std::function<void()> handed_{};
+  IoThreadImpl* deferred_target_ = nullptr;  ///< gets deferred_task_ after this event
+  std::function<void()> deferred_task_{};
   std::chrono::steady_clock::time_point stands_in_from_{};
   std::int64_t next_stall_scan_ms_ = 0;
   std::vector<std::function<void()>> draining_{};

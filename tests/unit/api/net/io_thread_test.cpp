@@ -79,6 +79,33 @@ TEST_SUITE("net/io_pool") {
     REQUIRE(waiter.wait([&] { return order == "eheheh"; }));
   }
 
+  TEST_CASE("what is handed over to an idle thread runs without waking it") {
+    auto pool = IoPool::start({.threads = 2}).value();
+    Waiter waiter;
+    std::string order;
+    const auto note = [&](char what) { waiter.change([&] { order += what; }); };
+    pool->at(0).post([&] {
+      pool->at(0).post([&] { note('p'); });
+      pool->at(0).hand_over([&] { note('h'); });
+    });
+    REQUIRE(waiter.wait([&] { return order.size() == 2; }));
+    CHECK(order == "hp");
+
+    // The other thread may not be idle yet, and then gets a post.
+    bool stood_in = false;
+    for (std::size_t tries = 1; tries <= 1000 && !stood_in; ++tries) {
+      pool->at(0).post([&] {
+        pool->at(1).hand_over([&, caller = std::this_thread::get_id()] {
+          stood_in = std::this_thread::get_id() == caller;
+          note('s');
+        });
+      });
+      REQUIRE(waiter.wait([&] { return order.size() == 2 + tries; }));
+      std::this_thread::sleep_for(1ms);
+    }
+    CHECK(stood_in);
+  }
+
   TEST_CASE("timers fire in order of their delay, never early, repeated ones until cancelled") {
     auto pool = IoPool::start({}).value();
     IoThread& thread = pool->at(0);
