@@ -201,63 +201,40 @@ def http_calls(source, site, offset_id):
     """The members of each response, and those of the documented request members that the server takes."""
     topic, group, user = {"topic": "Orders"}, {"group": "Billing"}, {"user": "visitor"}
     right = user | {"resource": "Topic:Orders"}
+    unqualified = ("session", "cluster/overview", "cluster/nodes", "cluster/plugins", "cluster/mirror")
+    unqualified += ("cluster/export", "topics/list", "groups/list", "clients/list", "users/list")
     calls = {
-        **dict.fromkeys(
-            (
-                "session",
-                "overview",
-                "cluster",
-                "topics",
-                "groups",
-                "plugins",
-                "v1/session",
-                "v1/cluster/overview",
-                "v1/cluster/nodes",
-                "v1/cluster/plugins",
-                "v1/cluster/mirror",
-                "v1/cluster/export",
-                "v1/topics/list",
-                "v1/groups/list",
-                "v1/clients/list",
-                "v1/users/list",
-            ),
-            {},
-        ),
-        **dict.fromkeys(("topic", "browse", "v1/topics/get", "v1/messages/browse"), topic),
-        **dict.fromkeys(("group", "v1/groups/get", "v1/groups/settings", "v1/dead-letters/list"), group),
-        "find-id": {"id": offset_id},
-        "v1/messages/get": {"broker": "broker-a", "offset_id": offset_id},
-        "find-key": topic | {"key": "key-0"},
-        "v1/messages/trace": topic | {"key": "key-0"},
-        "send": topic | {"body": "x"},
-        "v1/messages/send": topic | {"body": "x"},
-        "resend": group | {"queue": 0, "offset": 2},
-        "v1/dead-letters/resend": group | {"ids": ["id-3"]},
-        "v1/dead-letters/discard": group | {"all": True},
-        "v1/groups/skip": group | topic | {"queue_id": 0},
-        "reset": group | topic | {"time": -1},
-        "v1/groups/reset": group | topic | {"to": "start"},
-        "v1/messages/waiting": topic,
-        "v1/messages/recall": topic | {"key": "later-0"},
-        "v1/lite-topics/list": {"topic": lite_client.PARENT, "group": "G"},
-        "v1/lite-topics/delete": {"topic": lite_client.PARENT, "lite_topics": ["a"]},
-        "v1/users/set": user | {"password": "visitor-secret"},
-        "v1/users/grant": right | {"actions": ["Sub"], "from": ["10.0.0.0/8"]},
-        "v1/users/rights": user,
-        "v1/users/explain": right | {"action": "Sub"},
-        "v1/users/revoke": right,
-        "v1/users/delete": user,
-        "v1/groups/set": group | {"retry_max": 3},
-        "v1/groups/delete": group,
-        "v1/topics/set": topic | {"queues": 8},
-        "v1/topics/delete": topic,
+        **dict.fromkeys(unqualified, {}),
+        **dict.fromkeys(("topics/get", "messages/browse"), topic),
+        **dict.fromkeys(("groups/get", "groups/settings", "dead-letters/list"), group),
+        "messages/get": {"broker": "broker-a", "offset_id": offset_id},
+        "messages/trace": topic | {"key": "key-0"},
+        "messages/send": topic | {"body": "x"},
+        "dead-letters/resend": group | {"ids": ["id-3"]},
+        "dead-letters/discard": group | {"all": True},
+        "groups/skip": group | topic | {"queue_id": 0},
+        "groups/reset": group | topic | {"to": "start"},
+        "messages/waiting": topic,
+        "messages/recall": topic | {"key": "later-0"},
+        "lite-topics/list": {"topic": lite_client.PARENT, "group": "G"},
+        "lite-topics/delete": {"topic": lite_client.PARENT, "lite_topics": ["a"]},
+        "users/set": user | {"password": "visitor-secret"},
+        "users/grant": right | {"actions": ["Sub"], "from": ["10.0.0.0/8"]},
+        "users/rights": user,
+        "users/explain": right | {"action": "Sub"},
+        "users/revoke": right,
+        "users/delete": user,
+        "groups/set": group | {"retry_max": 3},
+        "groups/delete": group,
+        "topics/set": topic | {"queues": 8},
+        "topics/delete": topic,
     }
     further = [
-        ("v1/topics/get", {"topic": released_retention.LEDGER}),
-        ("v1/messages/browse", topic | {"body_contains": "1"}),
+        ("topics/get", {"topic": released_retention.LEDGER}),
+        ("messages/browse", topic | {"body_contains": "1"}),
     ]
     for name, arguments in (*further, *calls.items()):
-        yield from (f"POST /api/{name}: {member}" for member in members(site.api(name, web.ADMIN, **arguments)))
+        yield from (f"POST /api/v1/{name}: {member}" for member in members(site.v1(name, web.ADMIN, **arguments)))
     for name, documented in re.findall(
         r"^\| `([a-z/-]+)` \|([^|]*)\|", (source / "docs/http-api.md").read_text(), re.MULTILINE
     ):
@@ -471,64 +448,41 @@ def helm_values(source, build, scratch):
 
 
 def symbols(source, build, scratch):
-    """What the shared libraries export, with symbol versions. Inline functions come and go with the optimiser."""
-    for library in ("libtenon.so.1", "libtenon_testing.so.1"):
-        for line in output_of("nm", "--dynamic", "--defined-only", build / "lib" / library).splitlines():
-            _, kind, name = line.split()
-            if kind in "TDBR":
-                yield f"{library} {name}"
+    """The C functions that the SDK's library exports."""
+    exported = output_of("nm", "--dynamic", "--defined-only", build / "lib" / "libtenon.so")
+    return re.findall(r" T (tenon_\w+)", exported)
 
 
-def declared(node, scope):
-    """Pairs of a line and None, or of the beginning of a line and a C++ expression whose value ends it."""
+def declared(node):
+    """Pairs of a line and None, or of the beginning of a line and a C expression whose value ends it."""
     kind, name, inner = node.get("kind"), node.get("name", ""), node.get("inner", [])
-    full = f"{scope}::{name}" if scope else name
-    if kind in ("NamespaceDecl", "LinkageSpecDecl"):
-        for child in inner:
-            yield from declared(child, full if name else scope)
-    elif kind == "CXXRecordDecl" and name and node.get("completeDefinition"):
-        fields = [child for child in inner if child["kind"] == "FieldDecl" and "name" in child]
-        if scope or fields[0]["name"] != "size":  # a C struct that tells its size may grow at its end
-            yield f"{full} size", f"sizeof({full})"
+    if kind == "RecordDecl" and name and node.get("completeDefinition"):
+        fields = [child for child in inner if child["kind"] == "FieldDecl"]
+        if fields[0]["name"] != "size":  # a struct that tells its size may grow at its end
+            yield f"{name} size", f"sizeof(struct {name})"
         for field in fields:
-            yield f"{full}::{field['name']} ({field['type']['qualType']}) at", f"offsetof({full}, {field['name']})"
-        for slot, method in enumerate(child for child in inner if child.get("virtual")):
-            yield f"{full}::{method['name']} ({method['type']['qualType']}) is virtual {slot}", None
-        for child in inner:
-            yield from declared(child, full)
+            yield (
+                f"{name}.{field['name']} ({field['type']['qualType']}) at",
+                f"offsetof(struct {name}, {field['name']})",
+            )
     elif kind == "EnumDecl":
         for constant in (child["name"] for child in inner if child["kind"] == "EnumConstantDecl"):
-            qualified = "::".join(filter(None, [scope, name, constant]))
-            yield f"{qualified} =", qualified
-    elif kind in ("FunctionDecl", "TypedefDecl") and not scope:  # the symbol of a C function does not tell its type
+            yield f"{constant} =", constant
+    elif kind in ("FunctionDecl", "TypedefDecl"):  # the symbol of a function does not tell its type
         yield f"{name}: {node['type']['qualType']}", None
 
 
 def layout(source, build, scratch):
-    """Sizes, offsets, enumerators, virtual functions and C prototypes of the SDK's headers."""
-    includes = "".join(
-        f"#include <{header}>\n" for header in ("tenon/client.h", "tenon/sdk.h", "tenon/testing.h", "cstddef", "cstdio")
-    )
-    options = ["-std=c++20", "-w", f"-I{source}/sdk/include", f"-I{source}/sdk/testing/include"]
-    probe = scratch / "probe.cpp"
+    """Sizes, offsets, enumerators and prototypes of the C API."""
+    includes = "".join(f"#include <{header}>\n" for header in ("tenon/client.h", "stddef.h", "stdio.h"))
+    options, probe = ["-w", f"-I{source}/sdk/include"], scratch / "probe.c"
     probe.write_text(includes)
-    tree = output_of(
-        "clang++-19", *options, "-fsyntax-only", "-Xclang", "-ast-dump=json", "-Xclang", "-ast-dump-filter=tenon", probe
-    )
-    facts = [
-        fact for node in json_values(tree) if node.get("name", "").startswith("tenon") for fact in declared(node, "")
-    ]
-    prints = [
-        f'std::printf("%s %lld\\n", "{text}", static_cast<long long>({value}));\n' for text, value in facts if value
-    ]
-    probe.write_text(f"{includes}int main() {{\n{''.join(prints)}}}\n")
-    output_of("c++", *options, "-fno-access-control", probe, "-o", scratch / "probe")
+    tree = json.loads(output_of("clang-19", *options, "-fsyntax-only", "-Xclang", "-ast-dump=json", probe))
+    facts = [fact for node in tree["inner"] for fact in declared(node) if fact[0].lower().startswith("tenon")]
+    prints = [f'printf("%s %lld\\n", "{text}", (long long)({value}));\n' for text, value in facts if value]
+    probe.write_text(f"{includes}int main(void) {{\n{''.join(prints)}}}\n")
+    output_of("cc", *options, probe, "-o", scratch / "probe")
     return [*output_of(scratch / "probe").splitlines(), *(text for text, value in facts if not value)]
-
-
-def comparable(line):
-    """Clang 14 printed the type of a member with its scopes, and later versions print it as it is written."""
-    return re.sub(r"(?<=[( <])tenon::(\w+::)+", "", line)
 
 
 ALL = {

@@ -15,29 +15,16 @@ from tests.harness import runner
 SOURCES = (
     "api/include",
     "api/cpp/include",
-    "sdk/include",
-    "sdk/examples/pull.cpp",
-    "sdk/examples/c_client.c",
-    "tests/examples/plugin_min/last_queue.c",
-    "tests/examples/txn_file/txn_file.cpp",
-    "tests/examples/rate_limit/rate_limit.cpp",
-    "sdk/examples/pop.cpp",
-    *(f"sdk/kit/templates/{name}.cpp" for name in ("allocator", "feature", "filter", "wrapper")),
-    "tests/examples/keys_required/keys_required.c",
+    "sdk/include/tenon/client.h",
+    "sdk/examples",
+    "sdk/kit/templates",
+    "tests/examples",
     *(f"tests/plugins/{name}" for name in ("slow_store.cpp", "sluggish_store.cpp", "arrivals.c", "watcher.c")),
-    "sdk/kit/templates/storage.c",
-    "sdk/kit/templates/replication.c",
 )
-# For what no example of the release uses; by their names in the recording.
+# For what no example of the release uses.
 HERE = Path(__file__).resolve().parent
-OWN_SOURCES = {
-    "sdk/examples/requests_per_queue.cpp": HERE / "requests_per_queue.cpp",
-    "sdk/examples/broker_allocator.cpp": HERE / "broker_allocator.cpp",
-    "tests/examples/feature_1_4.c": HERE / "feature_1_4.c",
-    "tests/examples/feature_1_5.c": HERE / "feature_1_5.c",
-    "tests/examples/plugin_1_6.c": HERE / "plugin_1_6.c",
-}
-FILES = ("configs/broker.toml", "configs/namesrv.toml", "sdk/examples/client.toml")
+OWN_SOURCES = ("requests_per_queue.cpp", "broker_allocator.cpp", "feature_1_4.c", "feature_1_5.c", "plugin_1_6.c")
+FILES = ("configs/broker.toml", "configs/namesrv.toml")
 
 
 def main():
@@ -54,7 +41,8 @@ def main():
     for path in FILES:
         shutil.copy(source / path, output)
     shutil.copy(max((source / "api/abi/baseline").iterdir()), output / "abi.txt")
-    released_store.pack(output / "sources.tar.gz", {path: source / path for path in SOURCES} | OWN_SOURCES)
+    sources = {path: source / path for path in SOURCES} | {f"own/{name}": HERE / name for name in OWN_SOURCES}
+    released_store.pack(output / "sources.tar.gz", sources)
     with tempfile.TemporaryDirectory() as scratch:
         definitions = shutil.copy(HERE / "definitions.toml", output)
         (output / "exported.toml").write_text(released_definitions.exported_after(definitions, Path(scratch)))

@@ -12,10 +12,11 @@ from pathlib import Path
 from tests import harness
 from tests.compat import released_batches, released_features, released_mirror, released_retention
 from tests.compat import released_group as released
-from tests.compat.released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, wait_for
+from tests.compat.released_group import DELETED, EVENTS, GROUP, RECREATED
 from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, bodies, end_transaction, pack
-from tests.harness import done, remoting
+from tests.harness import cluster, done, remoting, wait_for
 from tests.harness.mirrored import mirror_of
+from tests.harness.pair import commit
 from tests.harness.proxy import Proxy
 
 

@@ -1,33 +1,15 @@
-"""Account files of release 1.0.1 decide as they did there, and its brokers are safe in a group with newer ones.
-
-With TENON_RECORD=1 the case that asks the release writes the recording.
-"""
+"""Account files of release 1.0.1 decide as they did there."""
 
 import itertools
 import json
-import os
 import sys
 
 from tests import harness
-from tests.compat.released_group import (
-    ACCOUNTS,
-    ADDED,
-    CONFIG,
-    DATA,
-    FIRST,
-    PATIENT,
-    REVOKED,
-    Member,
-    account_fields,
-    lead,
-    new_group,
-    release_bin,
-)
-from tests.harness import case, done, remoting, runner, wait_for
-from tests.harness.guarded import acl_request, entry, refusal, user_request
+from tests.compat.released_group import DATA, Member
+from tests.harness import case, done, remoting
+from tests.harness.guarded import acl_request, entry, refusal
 
-runner.CASES.clear()  # released_group has registered its own
-VERDICTS = DATA / f"release-{FIRST}" / "account_verdicts.json"
+VERDICTS = DATA / "release-1.0.1" / "account_verdicts.json"
 LISTED = ["Orders", "%DLQ%listed", "RMQ_SYS_TRACE_TOPIC", "SCHEDULE_TOPIC_XXXX", "%RETRY%"]
 TOPICS = [*LISTED, "Orders2", "%DLQ%billing", "%DLQ%other", "%RETRY%billing", "%RETRY%other", "rmq_sys_wheel_timer"]
 # Each lacks a field, or reads only, so that those which pass change nothing.
@@ -67,9 +49,8 @@ def accounts():
     return items
 
 
-def broker_with_accounts(ctx, programs=None):
+def broker_with_accounts(ctx):
     broker = Member(ctx, None)
-    broker.bin = programs
     broker.write("globalWhiteRemoteAddresses: [127.0.0.1]\naccounts:\n" + "".join(accounts().values()))
     return broker.start()
 
@@ -110,72 +91,6 @@ def as_recorded(ctx):
     assert "accessKey" not in broker.file.read_text()
     broker.kill()
     assert_as_recorded(verdicts(broker.start()))
-
-
-@case("accounts/the-release-itself", full=True)
-def the_release_itself(ctx):
-    """The recording is what the release decides, also with the file as this build writes it."""
-    old = broker_with_accounts(ctx, release_bin(FIRST))
-    if os.environ.get("TENON_RECORD") == "1":
-        VERDICTS.write_text(json.dumps(verdicts(old), indent=0) + "\n")
-    assert_as_recorded(verdicts(old))
-    new = broker_with_accounts(ctx)
-    done(new.call(*user_request(remoting.CREATE_USER, ADDED[0], password=ADDED[1])))
-    old.stop()
-    old.write(new.file.read_text())
-    assert_as_recorded(verdicts(old.start()))
-
-
-def mixed_group(namesrv, new, old):
-    """`new` leads, and `old` runs the release until it is upgraded here."""
-    widening = acl_request(remoting.CREATE_ACL, ADDED[0], entry("Topic:Ord*", "Sub"), entry("Group:*", "Sub"))
-    wait_for("both are registered", lambda: {old.address, new.address} <= set(namesrv.brokers().values()))
-    done(new.call(remoting.PUT_ACCOUNT, account_fields(ADDED)))
-    text = new.file.read_text()
-    for request in (widening, user_request(remoting.CREATE_USER, "x", password="y")):
-        answer = new.call(*request)
-        assert (
-            answer.code == 16
-            and f"{old.address} runs a release without ACL 2.0" in answer.remark
-            and new.file.read_text() == text
-        ), answer
-    done(new.call(remoting.DELETE_USER, {"username": REVOKED[0]}))
-    wait_for("the revocation reaches the release", lambda: old.admits(ADDED) and not old.admits(REVOKED))
-    # Nothing stops an edit of the file. The release then serves nobody, rather than by outdated accounts.
-    new.write(ACCOUNTS + f"users:\n- {{username: {ADDED[0]}, password: {ADDED[1]}, userStatus: disable}}\n")
-    wait_for("the disabled user is shut out", lambda: not new.admits(ADDED) and not old.admits(ADDED))
-    old.upgrade()
-    assert old.admits(REVOKED) and not old.admits(ADDED)
-    wait_for("the change is taken", lambda: new.call(*widening).code == 0)
-
-
-@case("accounts/mixed-pair", full=True)
-def mixed_pair(ctx):
-    """A change that the release could not read is rejected, and a revocation is not."""
-    namesrv = harness.NameServer(ctx).start()
-    master, slave = (
-        Member(ctx, namesrv, i, "tenon.replication.sync", dict(PATIENT, allow_unprotected_port=True), CONFIG)
-        for i in (0, 1)
-    )
-    slave.bin = release_bin(FIRST)
-    master.start().create_topic("Orders")
-    slave.start().wait_serving()
-    wait_for("the slave is in sync", lambda: [peer["state"] for peer in master.status()["peers"]] == ["in-sync"])
-    with master.client() as c:
-        done(c.send("Orders", b"x", 0))
-    mixed_group(namesrv, master, slave)
-
-
-@case("accounts/mixed-raft", full=True)
-def mixed_raft(ctx):
-    """The same for a Raft follower."""
-    group = new_group(ctx)
-    group[3].bin = release_bin(FIRST)
-    group.form()
-    leader = lead(group, 1)
-    with leader.client() as c:
-        done(c.send("Orders", b"x", 0))
-    mixed_group(group.namesrv, leader, group[3])
 
 
 if __name__ == "__main__":

@@ -1,13 +1,17 @@
-"""What plug-ins that were built with a release's headers can do since ABI 1.4."""
+"""The templates and example plug-ins of the last release, built with its headers, work in this build."""
 
 import contextlib
+import json
 import struct
 import time
+from pathlib import Path
 
 from tests import harness
 from tests.compat import released_batches
-from tests.compat.released_store import noted_cuts
-from tests.harness import attribute_site, done, filtering, guarded, remoting, web
+from tests.compat.interfaces import output_of
+from tests.compat.released_programs import compiled
+from tests.compat.released_store import bodies, noted_cuts
+from tests.harness import attribute_site, cluster, done, filtering, guarded, remoting, web
 from tests.harness.findings import wait_found
 from tests.harness.pair import EXPIRING, SEGMENT, expire_to, log_min
 from tests.harness.pop_client import send, texts
@@ -17,7 +21,67 @@ APPEND, INVOKE, ALLOCATORS = 7011, 7012, 7013
 SETTING, MEMBERS, NOTE_CUT, CHECK_FILTER, FEATURE_TOPICS = range(7021, 7026)
 
 
-def check(scratch, keys_required, fixed, parking):
+def check(build, old):
+    """old: the unpacked sources of the release."""
+    tenon = build / "bin" / "tenon"
+
+    def plugin(source):
+        return compiled(old, source, f"{Path(source).name}.tenon.so", "-shared")
+
+    templates, examples = {}, {}
+    for path in sorted((old / "sdk/kit/templates").glob("*.c*")):
+        if not path.stem.endswith("-test"):
+            path.write_text(path.read_text().replace("org.example.template", f"org.example.{path.stem}"))
+            templates[path.name] = plugin(str(path.relative_to(old)))
+    for path in sorted((old / "tests/examples").glob("*/*.c*")):
+        if path.name != "check.cpp":
+            examples[path.stem] = plugin(str(path.relative_to(old)))
+    (old / "outcomes.txt").write_text("undecided commit\nrefused rollback\n")
+    flags = {
+        "json_filter": ["--expression", "/order/amount=42"],
+        "store_archive": ["--option", f"directory={old}/archive"],
+        "txn_file": ["--option", f"file={old}/outcomes.txt"],
+    }
+    for name, file in (templates | examples).items():
+        output_of(tenon, "plugin", "check", "--strict", "--quick", "--timeout", "120s", file, *flags.get(name, []))
+    output_of(build / "tests" / "example_plugin_min_check", examples["last_queue"])
+    check_in_one_broker(tenon, old, templates | examples)
+
+    (old / "parking.cpp").write_text('#define TENON_TEST_PARKS true\n#include "tests/plugins/slow_store.cpp"\n')
+    check_1_4(old / "1.4", examples["keys_required"], plugin("own/feature_1_4.c"), plugin("parking.cpp"))
+    watching = (plugin(f"tests/plugins/{name}") for name in ("arrivals.c", "watcher.c", "sluggish_store.cpp"))
+    check_1_5(old / "1.5", plugin("own/feature_1_5.c"), *watching)
+    check_1_6(old / "1.6", plugin("own/plugin_1_6.c"))
+
+
+def check_in_one_broker(tenon, scratch, files):
+    config = {
+        "topics": {"property_filter": True},
+        "txn_check": {"plugin": str(files["txn_file"]), "options": {"file": f"{scratch}/outcomes.txt"}},
+        "filter": [{"plugin": str(files["filter.cpp"])}],
+        "feature": [{"plugin": str(files["feature.cpp"])}],
+        "storage_wrapper": [{"plugin": str(files["wrapper.cpp"]), "options": {"frozen": "Frozen"}}],
+        "interceptor": [{"plugin": str(files["rate_limit"])}],
+    }
+    broker = cluster.Tenon(str(scratch), memory=True, config=harness.toml(config)).start()
+    try:
+        with remoting.Client(broker.broker, 60) as c:
+            for key in ("undecided", "refused"):
+                half = {"UNIQ_KEY": key, "TRAN_MSG": "true", "PGROUP": "Payments"}
+                done(c.send("Orders", key.encode(), 0, half, sys_flag=4))
+            harness.wait_for("the commit by the plug-in", lambda: bodies(c, "Orders") == ["undecided"])
+            harness.wait_for("its rollback", lambda: "has rolled back a transaction" in broker.process.text())
+            done(c.send("Orders", b"from Europe", 0, {"region": "eu-west"}))
+            done(c.send("Orders", b"risky", 0, {"RISK": 9}))
+            harness.wait_for("the feature diverts it", lambda: bodies(c, "Quarantine") == ["risky"])
+            assert [c.send(topic, b"x", 0).code for topic in ("Thawed", "Frozen")] == [0, 13], "no wrapper is asked"
+        consume = ["consume", "-t", "Orders", "--filter-type", "PREFIX", "--filter", "eu", "-n", 1, "--timeout", "120s"]
+        assert json.loads(output_of(tenon, "--json", "--namesrv", broker.namesrv, *consume))["body"] == "from Europe"
+    finally:
+        broker.stop()
+
+
+def check_1_4(scratch, keys_required, fixed, parking):
     """The files that were built from keys_required.c, feature_1_4.c and slow_store.cpp."""
     config = {
         "feature": [{"path": str(keys_required)}, {"path": str(fixed)}],

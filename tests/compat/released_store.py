@@ -3,11 +3,12 @@
 import collections
 import contextlib
 import json
+import os
 import re
 import shutil
 import struct
 import subprocess
-import tarfile
+import tempfile
 import time
 import zlib
 from pathlib import Path
@@ -74,21 +75,19 @@ def mirror_source(scratch):
 
 
 def pack(archive, paths):
-    """paths: by their names in the archive."""
-
-    def anonymous(member):
-        member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
-        return member
-
-    with tarfile.open(archive, "w:gz") as tar:
+    """paths: by their names in the archive. The checksum of a table is an extended attribute that names its exact
+    time, so both are kept."""
+    with tempfile.TemporaryDirectory() as staged:
         for name, path in paths.items():
-            tar.add(path, name, filter=anonymous)
+            Path(staged, name).parent.mkdir(parents=True, exist_ok=True)
+            subprocess.run(["cp", "--archive", path, Path(staged, name)], check=True)
+        anonymous = ["--owner=0", "--group=0", "--numeric-owner", "--pax-option=delete=atime,delete=ctime"]
+        subprocess.run(["tar", "--xattrs", *anonymous, "-C", staged, "-czf", archive, *paths], check=True)
 
 
 def unpack(archive, directory):
-    with tarfile.open(archive) as tar:
-        tar.extraction_filter = getattr(tarfile, "data_filter", None)  # Python 3.11.2 has no filters
-        tar.extractall(directory)
+    directory.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "--xattrs", "--no-same-owner", "-C", directory, "-xzf", archive], check=True)
     return directory
 
 
@@ -411,6 +410,20 @@ def check_tables(scratch):
     finally:
         cluster.stop()
     assert "tenonChecksum" not in (config / "consumerOffset.json").read_text(), "a stale checksum is kept"
+
+
+def check_table_checksum(scratch):
+    """A permission changes while the file keeps its time, as on a failing disk. Only the release's attribute tells."""
+    topics = scratch / "store/config/topics.json"
+    written = topics.stat()
+    topics.write_text(re.sub(rf'("{TOPIC}":{{.*?"perm":)6', r"\g<1>4", topics.read_text(), count=1, flags=re.DOTALL))
+    os.utime(topics, ns=(written.st_atime_ns, written.st_mtime_ns))
+    cluster = broker(scratch).start()
+    try:
+        assert "its checksum differs" in cluster.process.text(), "the release's checksum is not used"
+        assert cluster.topics()[TOPIC]["perm"] == 6
+    finally:
+        cluster.stop()
 
 
 def check_offsets_mark(scratch):

@@ -1,5 +1,4 @@
-"""Broker groups in which one node has no archive. `take_archive(node)` makes a stopped node such a one, and
-give_archive() undoes it."""
+"""Broker groups in which one node has no archive."""
 
 import time
 
@@ -23,17 +22,8 @@ def leave_archive_out(node):
 
 def give_archive(node):
     node.stop()
-    vars(node).pop("argv", None)
     node.config |= {"plugins": {}, "storage_wrapper": node.wrappers}
     return node.start()
-
-
-def run_release(programs):
-    def take_archive(node):
-        node.wrappers = node.config.pop("storage_wrapper")
-        node.argv = lambda: [str(programs / "tenon-broker"), *type(node).argv(node)[1:]]
-
-    return take_archive
 
 
 def wait_named(node, who):
@@ -62,17 +52,17 @@ def archiving_group(ctx, count, **options):
     return group
 
 
-def raft_joins(ctx, take_archive):
+def raft_joins(ctx):
     """It is neither added nor made a voter."""
     group = archiving_group(ctx, 1)
-    take_archive(new := group.new_node(2))
+    leave_archive_out(new := group.new_node(2))
     add = "add", "--node", 2, "--address", new.start().peer_address
     wait_refused(group, f"node 2 {LACK}", *add)
     give_archive(new)
     wait_for("it is added", lambda: raft(group[1], *add).returncode == 0, every=0.3)
     group.settle()
     new.stop()
-    take_archive(new)
+    leave_archive_out(new)
     new.start()
     wait_named(group[1], "node 2")
     wait_refused(group, f"node 2 {LACK}", "promote", "--node", 2)
@@ -80,12 +70,12 @@ def raft_joins(ctx, take_archive):
     succeeds(raft(group[1], "promote", "--node", 2))
 
 
-def raft_rejoins(ctx, take_archive):
+def raft_rejoins(ctx):
     """With auto_rejoin, a node that has lost its disk stays outside."""
     group = archiving_group(ctx, 3, auto_rejoin=True, **STEADY)
     group[3].stop()
     group[3].config["broker"]["store_root"] = ctx.temp("empty")
-    take_archive(group[3])
+    leave_archive_out(group[3])
     group[3].start()
     wait_named(group[1], "node 103")
     group.fill(8)
@@ -94,11 +84,11 @@ def raft_rejoins(ctx, take_archive):
     wait_for("it rejoins", lambda: details(group[1])["voters"] == "1,2,103")
 
 
-def raft_goes_back(ctx, take_archive):
+def raft_goes_back(ctx):
     """A voter counts for the majority, but gets no vote, even if its log is the longest."""
     group = archiving_group(ctx, 3)
     group[3].stop()
-    take_archive(group[3])
+    leave_archive_out(group[3])
     group.start()
     for i in (1, 2):
         wait_named(group[i], "node 3")
@@ -121,11 +111,11 @@ def raft_goes_back(ctx, take_archive):
     wait_for("nobody is named", lambda: "must_not_be_master" not in details(group[2]))
 
 
-def pair_joins(ctx, take_archive):
+def pair_joins(ctx):
     """A slave takes the log, but not over. A master that goes back is named by its slave."""
     pair = Pair(ctx, "sync", Bucket(ctx).config())
     assert set_topic(pair.master, LONG).code == 0
-    take_archive(pair.slave)
+    leave_archive_out(pair.slave)
     pair.slave.start()
     wait_named(pair.master, f"the replica {pair.slave.address}")
     pair.slave.wait_logged(LACK)
@@ -146,17 +136,11 @@ def pair_joins(ctx, take_archive):
     pair.settle()
     assert "must_not_be_master" not in details(pair.master)
     pair.master.stop()
-    take_archive(pair.master)
+    leave_archive_out(pair.master)
     wait_named(pair.slave, f"the master {pair.master.start().address}")
     assert audit(pair.ledger, pair.slave) == 8
     wait_found(pair.slave, "member_unfit", LACK)
-    if "argv" in vars(pair.master):  # it runs an older release
-        wait_found(pair.slave, "release_differs", pair.master.address)
-        pair.wait_routed(pair.master)
-        strict = tool("--namesrv", pair.namesrv.address, "cluster", "status", "--strict")
-        fails(strict, f"findings_unknown on broker-a {pair.master.address}")
-    else:
-        wait_found(pair.slave, "features_differ", "tenon.archive")
+    wait_found(pair.slave, "features_differ", "tenon.archive")
 
 
 def assert_no_floor(master, slave):
@@ -175,9 +159,9 @@ def assert_no_floor(master, slave):
     assert not in_force(slave) and not report(slave)["archived"] and "must_not_be_master" not in details(slave)
 
 
-def no_floor(ctx, take_archive):
+def no_floor(ctx):
     """The slave of a master without the archive waits for no upload."""
-    pair = Pair(ctx, "async", Bucket(ctx).config(), before_start=lambda p: take_archive(p.master))
+    pair = Pair(ctx, "async", Bucket(ctx).config(), before_start=lambda p: leave_archive_out(p.master))
     pair.master.stop()
     inherit(pair.master, TOPIC, {"reserve.time": "9600", "cleanup.policy": "COMPACTION"})
     pair.master.start()

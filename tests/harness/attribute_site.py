@@ -85,7 +85,7 @@ def upgrade_last_node(group):
     wait_for("a neutral value is accepted", lambda: change(leader(), "+keys=OPTIONAL,+reserve.time=-1").code == 0)
     group[3].stop()
     wait_rejected(leader, "node 3", "is not known to support keys")
-    group[3].config, group[3].bin = group[3].config | example(), None
+    group[3].config |= example()
     group[3].start()
     wait_accepted(leader)
     leader().kill()

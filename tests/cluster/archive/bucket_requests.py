@@ -2,13 +2,11 @@
 searches."""
 
 import os
-import pathlib
 import shutil
 import sys
 import time
 
 from tests import harness
-from tests.compat.releases import built_bin
 from tests.harness import Broker, NameServer, case, done, remoting, sanitizers, wait_for
 from tests.harness.archive_site import (
     COMPACT,
@@ -207,28 +205,6 @@ def maps_expire(ctx):
     for name in sent:
         done(broker.call(remoting.DELETE_TOPIC, {"topic": name}))
     wait_for("the maps go", lambda: not list(maps.iterdir()))
-
-
-@case("a-retry/beside-release-1.2.0", full=True)
-def beside_release(ctx):
-    """The release reads an archive with maps and goes on with it, and what it has written is found without them."""
-    broker, bucket, sent = interleaved_topics(ctx, 8)
-    released = Broker(ctx, None, config=bucket.config(upload_every="200ms", delete_after="100ms"))
-    released.config["storage"] = broker.config["storage"]
-    programs = built_bin("1.2.0", pathlib.Path(harness.cluster.BIN).parent, ["tenon-broker", "plugins/all"])
-    released.argv = lambda: [str(programs / "tenon-broker"), *Broker.argv(released)[1:]]
-    broker.stop()
-    succeeds(bucket.tool("restore", "--store", released.store))
-    released.start()
-    wait_for("the catalog", lambda: objects_of(released, "T0"))
-    assert [len(read(released, name)) for name in sent] == [3] * 8
-    with released.client() as c:
-        later = {name: done(c.send(name, name.encode(), 0)) for name in sent}
-    expire(released, segment=1 << 20)
-    released.stop()
-    broker.config["broker"]["store_root"] = released.store
-    broker.start()
-    assert retry_requests(broker, sent, "T3") and retry_requests(broker, later, "T5")
 
 
 def spread_key(ctx, prepare=lambda broker: None, name="broker-a", namesrv=None):

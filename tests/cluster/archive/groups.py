@@ -11,7 +11,7 @@ import time
 
 from tests import harness
 from tests.harness import Broker, case, disk_image, done, remoting, sized, wait_for
-from tests.harness.archive_mixed import SCENARIOS, leave_archive_out
+from tests.harness.archive_mixed import SCENARIOS
 from tests.harness.archive_site import (
     COMPACT,
     LONG,
@@ -281,7 +281,7 @@ def restore(ctx):
 
 
 for label, scenario in SCENARIOS.items():
-    case(f"a-node-without-it/{label}")(functools.partial(scenario, take_archive=leave_archive_out))
+    case(f"a-node-without-it/{label}")(scenario)
 
 if __name__ == "__main__":
     sys.exit(harness.main(__doc__))

@@ -7,13 +7,12 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.compat.releases import built_bin
-from tests.harness import Broker, NameServer, case, cluster, done, merged, remoting, tool, wait_for
+from tests.harness import Broker, NameServer, case, done, merged, remoting, tool, wait_for
 from tests.harness.archive_site import COMPACT, Bucket, expire, fails_with, lone, read, set_topic
 from tests.harness.grpc_site import KEYS, connect, with_grpc
 from tests.harness.grpc_wire import expect, message
 from tests.harness.keyed_site import by_hash, places
-from tests.harness.pair import SEGMENT, TOPIC, Pair, succeeds
+from tests.harness.pair import SEGMENT, TOPIC, succeeds
 from tests.harness.pop_client import send
 from tests.harness.servers import topic_fields
 from tests.harness.setups import Alone, RaftGroup, SyncPair
@@ -171,26 +170,6 @@ def restore(ctx):
     succeeds(bucket.tool("restore", "--store", broker.store))
     broker.start()
     assert queues() == [3, 2] and places(broker, 8) == {"g": {3}}
-
-
-@case("beside-release-1.2.0", full=True)
-def beside_release(ctx):
-    """That node would scatter the keys as a master, so producers choose, also once it is upgraded."""
-    programs = built_bin("1.2.0", Path(cluster.BIN).parent, ["tenon-broker", "plugins/all"])
-    pair = Pair(ctx, "async", Bucket(ctx).config())
-    pair.slave.argv = lambda: [str(programs / "tenon-broker"), *Broker.argv(pair.slave)[1:]]
-    pair.join()
-    wait_for("the survey", lambda: set_topic(pair.master, COMPACT + ",-queue.choice", "First").code == 0, every=0.3)
-    fails_with(set_topic(pair.master, COMPACT + ",+queue.choice=KEY", "Keyed"), "does not support queue.choice")
-    assert PRODUCERS_CHOOSE in said(pair.namesrv, "topic", "create", "Chosen", "--compact")
-    assert queue_of_send(pair.master, "Chosen", 3) == 3
-    wait_for("the old node serves it", lambda: "Chosen" in pair.slave.topics() and read(pair.slave, "Chosen", 3))
-    pair.slave.stop()
-    del pair.slave.argv
-    pair.join()
-    for name in ("Chosen", "Later"):
-        assert PRODUCERS_CHOOSE not in said(pair.namesrv, "topic", "create", name, "--compact")
-    assert [queue_of_send(pair.master, name, 3) for name in ("Chosen", "Later")] == [3, 1]
 
 
 if __name__ == "__main__":

@@ -10,11 +10,10 @@ import zlib
 from pathlib import Path
 
 from tests import harness
-from tests.compat.releases import built_bin
-from tests.harness import Broker, NameServer, archive_site, case, cluster, done, guarded, packed, remoting, wait_for
+from tests.harness import Broker, NameServer, archive_site, case, done, guarded, packed, remoting, wait_for
 from tests.harness.archive_site import set_topic
 from tests.harness.guarded import ADMIN, APP, OTHER, refused
-from tests.harness.pair import SEGMENT, TOPIC, Pair, route_of, succeeds
+from tests.harness.pair import SEGMENT, TOPIC, route_of, succeeds
 from tests.harness.pop_client import Consumer, put_group
 
 COUNT, NAMED = 3000, (5, 2500, 2501, 2999)
@@ -180,33 +179,6 @@ def archive(ctx):
         assert [r.body for r in c.view(other)[1]] == [r.body for r in c.read_queue("Other", 0)] == [b"other"]
         assert dead_letter(c, 0, TOPIC, "id2500") == (TOPIC, b"x", "id2500")
         assert "may have the same offset" in send_back(c, other).remark
-
-
-@case("beside-1.3.0", full=True)
-def beside_release(ctx):
-    """A replica takes that release's short batch and is promoted. The release then serves its padded batches."""
-    release = built_bin("1.3.0", Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"])
-
-    def run_release(pair):
-        old = pair.master
-        old.argv = lambda: [str(release / "tenon-broker"), *Broker.argv(old)[1:]]
-
-    pair = Pair(ctx, "async", DEDUP, before_start=run_release).join()
-    wait_for("the attribute", lambda: set_topic(pair.master, packed.ATTRIBUTES).code == 0, every=0.3)
-    with pair.master.client() as c:
-        positions = packed.positions(send(c, entries=ENTRIES.replace(b"id", b"ID")), COUNT)
-        other = guarded.position(c.send("Other", b"other", 0))
-        assert other in positions
-    succeeds(pair.settle().master.tool("demote"))
-    succeeds(pair.slave.tool("promote"))
-    pair.swap()
-    with pair.settle().master.client() as c:
-        assert dead_letter(c, other) == (TOPIC, b"x", None)
-        assert done(c.send(TOPIC, b"x", 0, {"UNIQ_KEY": "ID2500"})).ext["queueOffset"] == "2500"
-    check_own_positions(pair.master, "zstd", pair.slave)
-    pair.master.stop()
-    checked = harness.tool("store", "check", pair.master.store, "--index-slots", "1000", "--index-items", "20000")
-    succeeds(checked)
 
 
 if __name__ == "__main__":

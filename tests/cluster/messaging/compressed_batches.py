@@ -4,16 +4,13 @@ served as any others is in inner_batches.py."""
 import contextlib
 import json
 import re
-import shutil
 import struct
-import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests import harness
-from tests.compat.releases import built_bin
 from tests.harness import Broker, NameServer, case, cluster, done, guarded, packed, remoting, topic_fields, wait_for
 from tests.harness.attribute_site import in_force
 from tests.harness.findings import wait_found
@@ -68,14 +65,6 @@ def stored_flags(c):
 def wait_routed(namesrv):
     with namesrv.client() as c:
         wait_for("the route", lambda: c.route(TOPIC))
-
-
-def release_1_2():
-    return built_bin("1.2.0", Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"])
-
-
-def run_release_1_2(node):
-    node.argv = lambda: [str(release_1_2() / "tenon-broker"), *Broker.argv(node)[1:]]
 
 
 def plugin_of_tests(name):
@@ -279,22 +268,19 @@ def access_control(ctx):
         assert "must be uncompressed" in send(c, b"", frame=b"no frame").remark
 
 
-def quotas(ctx, plugin):
+@case("quotas")
+def quotas(ctx):
     """They count the messages and the inflated bytes."""
     limits = [{"topic": "Counted", "messages": 1}, {"topic": "Weighed", "bytes": "100B"}]
-    broker = Broker(ctx, None, config={"interceptor": [plugin | {"options": {"limits": limits}}]}).start()
+    broker = Broker(
+        ctx, None, config={"interceptor": [{"plugin": "tenon.quota", "options": {"limits": limits}}]}
+    ).start()
     with broker.client() as c:
         for topic in ("Counted", "Weighed"):
             done(c.call(UPDATE_TOPIC, PACKED | {"topic": topic}))
             done(send(c, guarded.batch(*[{}] * 5000), topic=topic))  # some 40 bytes, and a debt of many minutes
             time.sleep(2)  # would pay for the frame
             assert c.send(topic, b"x").code == BUSY, topic
-
-
-case("quotas")(lambda ctx: quotas(ctx, {"plugin": "tenon.quota"}))
-case("quotas-of-1.2.0", full=True)(
-    lambda ctx: quotas(ctx, {"path": str(release_1_2().parent / "plugins/tenon.quota.tenon.so")})
-)
 
 
 @case("through-a-follower")
@@ -324,74 +310,17 @@ def older_wrapper(ctx):
     refuses_to_start(later, f"topic {TOPIC} has batch.compression", "a wrapper of it")
 
 
-@case("feature-of-1.2.0", full=True)
-def older_feature(ctx):
-    dedup = {"path": str(release_1_2().parent / "plugins/tenon.feature.dedup.tenon.so")}
-    answer = Broker(ctx, None, config={"feature": [dedup]}).start().call(UPDATE_TOPIC, PACKED)
-    assert "tenon.feature.dedup is built for a plug-in ABI before 1.5" in answer.remark, answer
-
-
-@case("beside-1.2.0", full=True)
-def beside_release(ctx):
-    """Such a replica keeps the attribute off. That release's SDK reads the records, and its broker opens no store with
-    them."""
-    pair = Pair(ctx, "async")
-    run_release_1_2(pair.slave)
-    pair.join()
-    wait_for("the survey", lambda: LACK in pair.master.call(UPDATE_TOPIC, PACKED).remark)
-    assert not in_force(pair.master)
-    pair.slave.stop()
-    del pair.slave.argv
-    pair.join()
-    set_packed(pair.master)
-    with pair.master.client() as c:
-        for n, codec in enumerate(packed.CODECS):
-            done(send(c, entries(range(10 * n, 10 * n + 10)), codec))
-    consume = f"--json --namesrv {pair.namesrv.address} consume -t {TOPIC} --from first -n 30".split()
-    lines = subprocess.run(
-        [release_1_2() / "tenon", *consume], capture_output=True, text=True, timeout=harness.HANG, check=True
-    ).stdout
-    assert sorted(json.loads(line)["id"] for line in lines.splitlines()) == [*map(id_of, range(30))]
-    wait_for("the replica has the attribute", lambda: in_force(pair.slave))
-    for node, end in ((pair.slave, Broker.stop), (pair.master, Broker.kill)):
-        end(node)
-        run_release_1_2(node)
-        refuses_to_start(node, "batch.compression needs Tenon 1.3")
-
-
-@case("no-way-back")
-def no_way_back(ctx):
-    """While a topic has the attribute, the table has a journal that no older release reads, also if it is large."""
-    broker = Broker(ctx, None).start()
-    journal = Path(broker.store, "config", "topics.json.journal")
-
-    def bars():
-        return journal.exists() and "tenon-journal/2" in journal.read_text()
-
-    with broker.client() as c:
-        for n in range(260):
-            done(c.call(UPDATE_TOPIC, topic_fields(f"T{n}", 1)))
-        assert not bars()
-        done(c.call(UPDATE_TOPIC, PACKED))
-        assert bars()
-        done(c.call(UPDATE_TOPIC, topic_fields("Later", 1)))
-    for end in (Broker.kill, Broker.stop):
-        end(broker)
-        assert bars() and "Later" in broker.start().topics() and in_force(broker)
-    assert "journal" not in broker.output()
-    done(broker.call(DELETE_TOPIC, {"topic": TOPIC}))
-    broker.stop()
-    assert not journal.exists()
+def add_older_wrapper(node):
+    node.config["storage_wrapper"] = [plugin_of_tests("blocking")]
 
 
 def make_fit(node):
     node.stop()
-    vars(node).pop("argv", None)
     node.config.pop("storage_wrapper", None)
     node.start()
 
 
-def returns_unfit(master, late, make_unfit, *finding):
+def returns_unfit(master, late, *finding):
     """A replica has the topic, is away while it gets the attribute, and returns unable to read it. It gets none of the
     batches, so its consumers skip none, and the master names it."""
     done(master.call(UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
@@ -407,7 +336,7 @@ def returns_unfit(master, late, make_unfit, *finding):
     with master.client() as c:
         for first in (10, 20):
             done(send(c, entries(range(first, first + 10), TAGS="A")))
-    make_unfit(late)
+    add_older_wrapper(late)
     late.start()
     wait_for("the master knows", lambda: LACK in str(master.status()["details"]))
     time.sleep(2)  # in which the log would arrive
@@ -422,24 +351,16 @@ def returns_unfit(master, late, make_unfit, *finding):
     wait_for("it catches up", lambda: ids_in(late) == [*map(id_of, range(30))])
 
 
-def returns_to_pair(ctx, make_unfit):
+@case("returns/pair-with-older-wrapper")
+def returns_to_pair(ctx):
     pair = Pair(ctx, "async").join()
-    returns_unfit(pair.master, pair.slave, make_unfit, "replica_out_of_sync", "takes no log")
+    returns_unfit(pair.master, pair.slave, "replica_out_of_sync", "takes no log")
 
 
-def returns_to_raft(ctx, make_unfit):
+@case("returns/raft-with-older-wrapper")
+def returns_to_raft(ctx):
     group = Group(ctx, **STEADY).form()
-    returns_unfit(group[group.leader()], group[group.followers()[0]], make_unfit, "member_unfit", "gets no messages")
-
-
-def add_older_wrapper(node):
-    node.config["storage_wrapper"] = [plugin_of_tests("blocking")]
-
-
-case("returns/pair-with-older-wrapper")(lambda ctx: returns_to_pair(ctx, add_older_wrapper))
-case("returns/raft-with-older-wrapper")(lambda ctx: returns_to_raft(ctx, add_older_wrapper))
-case("returns/pair-as-1.2.0", full=True)(lambda ctx: returns_to_pair(ctx, run_release_1_2))
-case("returns/raft-as-1.2.0", full=True)(lambda ctx: returns_to_raft(ctx, run_release_1_2))
+    returns_unfit(group[group.leader()], group[group.followers()[0]], "member_unfit", "gets no messages")
 
 
 def gets_log(ctx, master):
@@ -588,7 +509,8 @@ def unreadable_log(ctx):
     wait_for("the error", lambda: re.search("cannot be searched.* from=0 ", successor.process.text()))
 
 
-def elected_without_attribute(ctx, make_unfit):
+@case("fail-over/raft-with-older-wrapper")
+def elected_without_attribute(ctx):
     """The successor has the attribute and a batch in its log, but has not heard of their commit."""
     group = Group(ctx, proxied=True, election_timeout="6s", put_timeout="500ms").form()
     leader, followers = group.leader(), group.followers()
@@ -605,7 +527,7 @@ def elected_without_attribute(ctx, make_unfit):
     wait_for("the successor has the batch", lambda: successor.end() > before)
     master.kill()
     assert not in_force(successor)
-    make_unfit(late)
+    add_older_wrapper(late)
     late.start()
     wait_for("it leads", lambda: LACK in str(successor.status()["details"]))
     time.sleep(2)  # in which the log would arrive
@@ -613,51 +535,6 @@ def elected_without_attribute(ctx, make_unfit):
     assert LACK in successor.status()["details"]["waiting_for"]
     make_fit(late)
     wait_for("it catches up", lambda: ids_in(late) == [*map(id_of, range(10))])
-
-
-case("fail-over/raft-with-older-wrapper")(lambda ctx: elected_without_attribute(ctx, add_older_wrapper))
-case("fail-over/raft-with-1.2.0", full=True)(lambda ctx: elected_without_attribute(ctx, run_release_1_2))
-
-
-def copied_for_release(ctx, end):
-    """That release gives each compressed batch of a copied log one entry, however far from the queue's end."""
-    pair = Pair(ctx, "async")
-    done(pair.master.call(UPDATE_TOPIC, PACKED))
-    with pair.master.client() as c:
-        for n, codec in enumerate(("lz4", "none", "zstd")):
-            done(send(c, entries(range(10 * n, 10 * n + 10)), codec))
-        for _ in range(60):
-            done(send(c, guarded.batch({}) * 5000, None))
-    pair.master.stop()
-    shutil.copytree(Path(pair.master.store, "commitlog"), Path(pair.slave.store, "commitlog"))
-    run_release_1_2(pair.slave)
-    pair.slave.start().wait_dispatched()
-    end(pair.slave)
-    del pair.slave.argv
-    pair.master.start()
-    pair.join()
-    with pair.slave.client() as c:
-        assert [r.props["UNIQ_KEY"] for r in remoting.records(c.pull(TOPIC, 0, 3, 27).body)] == [
-            *map(id_of, range(3, 30))
-        ]
-
-
-case("copied-for-1.2.0/stopped", full=True)(lambda ctx: copied_for_release(ctx, Broker.stop))
-case("copied-for-1.2.0/killed", full=True)(lambda ctx: copied_for_release(ctx, Broker.kill))
-
-
-@case("to-1.2.0", full=True)
-def to_release(ctx):
-    """The SDK sends plain batches, and that broker stores nothing of a compressed one."""
-    namesrv = NameServer(ctx).start()
-    broker = Broker(ctx, namesrv)
-    run_release_1_2(broker)
-    done(broker.start().call(UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
-    wait_routed(namesrv)
-    with broker.client() as c:
-        assert [send(c, entries(range(9)), codec).code for codec in ("lz4", "zstd")] == [1, 1] and broker.end() == 0
-        bench(namesrv, "lz4")
-        assert stored_flags(c) - {0} == {packed.SYS_FLAGS["none"]}
 
 
 if __name__ == "__main__":

@@ -9,7 +9,6 @@ import zlib
 from pathlib import Path
 
 from tests import harness
-from tests.compat.releases import built_bin
 from tests.harness import (
     Broker,
     NameServer,
@@ -346,17 +345,6 @@ def new_raft_group(ctx):
     wait_for("the registration", lambda: group.namesrv.brokers("broker-b"))
     nodes = group.form().nodes.values()
     wait_for("the attribute", lambda: all(b"filter.type" in node.call(ALL_GROUPS).body for node in nodes), every=0.3)
-
-
-@case("beside-1.3.0", full=True)
-def beside_a_release(ctx):
-    """That release would ignore the attribute, so it cannot be set."""
-    release = built_bin("1.3.0", Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"])
-    pair = Pair(ctx, "async", config())
-    pair.slave.config["filter"] = [SQL]
-    pair.slave.argv = lambda: [str(release / "tenon-broker"), *Broker.argv(pair.slave)[1:]]
-    pair.join()
-    wait_for("the refusal", lambda: "does not support filter.type" in set_type(pair.master, "g").remark, every=0.3)
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from tests.cluster.model.operations import OPERATIONS, VALUES, parse, perform, t
 from tests.cluster.model.shapes import Site
 from tests.cluster.model.shrinking import shrink
 from tests.cluster.model.world import World
-from tests.compat.releases import COMMITS, built_bin
+from tests.compat.releases import built_bin
 from tests.harness import cluster, runner
 
 # Most of the first line find a fault of release 1.2.0, and 150 sends compressed batches. In release 1.3.0, the second
@@ -39,7 +39,7 @@ REPLAYS = {
 
 @functools.cache
 def last_release():
-    return str(built_bin([*COMMITS][-1], Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"]))
+    return str(built_bin(Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"]))
 
 
 def run(ctx, steps, options, patience):

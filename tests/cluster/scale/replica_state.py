@@ -3,11 +3,9 @@
 import json
 import random
 import sys
-from pathlib import Path
 
 from tests import harness
-from tests.compat.releases import built_bin
-from tests.harness import Broker, case, cluster, done, remoting, sanitizers, wait_for
+from tests.harness import case, done, remoting, sanitizers, wait_for
 from tests.harness.large_tables import QUEUES, write_tables
 from tests.harness.pair import node, succeeds, wait_state, wait_tables
 from tests.harness.pop_client import put_group, send
@@ -180,21 +178,6 @@ def re_created_topic(ctx):
     read()
     pair.log.heal()
     wait_for("the new message", lambda: read() == [b"c"])
-
-
-@case("beside-release-1.3.0", full=True)
-@sanitizers.without
-def beside_release(ctx):
-    """Release 1.3.0 sends and takes only whole tables."""
-    program = str(built_bin("1.3.0", Path(cluster.BIN).parent, ["tenon-broker", "plugins/all"]) / "tenon-broker")
-    for role in ("master", "replica"):
-        pair = WatchedPair(ctx, 10)
-        old = getattr(pair, role)
-        old.argv = lambda old=old: [program, *Broker.argv(old)[1:]]
-        pair.start().log.partition()
-        change_at_random(pair, random.Random(2))
-        pair.log.heal()
-        pair.wait_equal()
 
 
 @case("idle-queues")

@@ -11,8 +11,7 @@ from pathlib import Path
 
 from tests import harness
 from tests.cluster.scale.costs import bytes_read, evict
-from tests.compat.releases import built_bin
-from tests.harness import case, cluster, merged, remoting, wait_for
+from tests.harness import case, merged, remoting, wait_for
 from tests.harness.pair import TOPIC, succeeds
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
@@ -123,14 +122,12 @@ def promotion_cost(load, node, equal_to):
     return cost
 
 
-def fail_over(setup, heirs=None):
+def fail_over(setup):
     load = Load(setup)
 
     def cost(count):
-        if heirs:
-            setup.lead(next(n for n in setup.nodes if n not in heirs))
         load.grow(count)
-        heir = next(n for n in heirs or setup.nodes if n is not setup.master())
+        heir = next(n for n in setup.nodes if n is not setup.master())
         end = heir.end()
         heir.stop()  # which lets its pages leave the cache
         return promotion_cost(load, heir, end)
@@ -148,18 +145,6 @@ def fail_over_raft(ctx):
 def fail_over_pair(ctx):
     """A replica restarts, is promoted and delivers."""
     return fail_over(SyncPair(ctx, CONFIG))
-
-
-@case("fail-over-from-1.3.0", full=True)
-def beside_a_release(ctx):
-    """Only the heir is upgraded, under Raft and in a pair. Between the two counts, the release leads again."""
-    program = str(built_bin("1.3.0", Path(cluster.BIN).parent, ["tenon-broker", "plugins/all"]) / "tenon-broker")
-    counts = []
-    for setup in (RaftGroup(ctx, CONFIG), SyncPair(ctx, CONFIG)):
-        for node in setup.nodes[:-1]:
-            node.argv = lambda argv=node.argv: [program, *argv()[1:]]
-        counts.append(fail_over(setup, heirs=setup.nodes[-1:]))
-    return "; ".join(counts)
 
 
 @case("fail-over-after-a-cut")
