@@ -69,3 +69,5 @@ tenon_library(store_file LAYER 5
     src/base/trash.cpp
     src/queue/write_behind.cpp)
 tenon_add_builtin_plugin(tenon.store.file LIB tenon::store_file ENTRY src/entry.cpp ENTRY_SYMBOL tenon_entry_store_file)
+target_include_directories(tenon_plugin_store_file PRIVATE src)
+target_include_directories(tenon_plugin_static_store_file PRIVATE src)
