@@ -51,6 +51,8 @@ ops::Result<> show_settings(const ApiCall& call);
 ops::Result<> forget_broker(const ApiCall& call);
 /// Asks the nodes of this cluster with the broker's account.
 ops::Rosters read_all_rosters(const BrokerLink& broker);
+/// Writes the body of a response as the member `key`, in strict JSON; null if there is none.
+void copy_json(proto::JsonWriter& out, std::string_view key, std::string_view body);
 
 /// Shows the plan, and unless it is a dry run, applies it and shows the outcome.
 ops::Result<> run_plan(const ApiCall& call, ops::Plan plan);

@@ -181,9 +181,8 @@ ops::Result<> show_mirror(const ApiCall& call) {
                 {proto::MirrorCode::kStatus, {}, {proto::ResponseCode::kRequestCodeNotSupported}}));
   call.out.key("brokers").begin_array();
   for (const auto& [broker, response] : responses) {
-    const auto status = proto::JsonDocument::parse(response.body);
-    call.out.begin_object().member("broker", broker);
-    call.out.member("status", status ? status.value().root() : proto::JsonNode()).end_object();
+    copy_json(call.out.begin_object().member("broker", broker), "status", response.body);
+    call.out.end_object();
   }
   call.out.end_array();
   return ok();
@@ -230,6 +229,11 @@ constexpr std::string_view kListMembers =
     "broker search having sort descending system offset limit";
 
 }  // namespace
+
+void copy_json(proto::JsonWriter& out, std::string_view key, std::string_view body) {
+  const auto document = proto::JsonDocument::parse(body);
+  out.key(key).value(document.has_value() ? document.value().root() : proto::JsonNode());
+}
 
 std::span<const Endpoint> reading_endpoints() {
   static constexpr std::array kEndpoints{
