@@ -30,7 +30,8 @@ void frames(std::string_view input) {
   const Bytes body = Bytes::of(std::string(input.substr(2)));
   const auto first = static_cast<std::uint8_t>(input[0]);
   wire::Head head{.type = static_cast<Type>(first % 128)};
-  head.speaks = head.wire = first < 128 ? std::uint8_t{1} : kWireVersion;
+  head.speaks = wire::kVersion;
+  head.wire = first < 128 ? std::uint8_t{1} : wire::kVersion;
   head.payload_bytes = static_cast<std::uint32_t>(
       std::min<std::size_t>(static_cast<std::uint8_t>(input[1]), body.view.size()));
   head.field_bytes = static_cast<std::uint32_t>(body.view.size()) - head.payload_bytes;

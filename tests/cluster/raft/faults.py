@@ -289,14 +289,14 @@ def clocks_and_name_server(ctx):
     group.verify()
 
 
-def frame(kind, fields):
-    head = struct.pack(">4sBBHIII", b"RQRF", 1, kind, 0, len(fields), 0, zlib.crc32(fields))
+def frame(kind, fields, wire=3):
+    head = struct.pack(">4sBBBBIII", b"RQRF", 1, kind, wire - 1, wire - 1, len(fields), 0, zlib.crc32(fields))
     return head + struct.pack(">I", zlib.crc32(head)) + fields
 
 
 def hello(name=b"broker-a", sender=2, segment=SEGMENT):
     texts = b"".join(struct.pack(">H", len(t)) + t for t in (b"DefaultCluster", name))
-    return frame(64, texts + struct.pack(">HHQB", sender, 1, segment, 0))
+    return frame(64, texts + struct.pack(">HHQB", sender, 1, segment, 0), wire=1)
 
 
 @case("fault-garbage-on-the-port")
@@ -311,6 +311,7 @@ def garbage(ctx):
         (heartbeat_of_term_99, "did not begin with a hello"),
         (hello(name=b"broker-b"), "another group, broker DefaultCluster/broker-a"),
         (hello(segment=1 << 30), "they must be equal"),
+        (hello() + frame(8, heartbeat_of_term_99[24:], wire=2), "upgrade the broker group to 1.5.0 first"),
         (hello() + heartbeat_of_term_99, "belongs to another Raft group"),
         (hello() + heartbeat_of_term_99[:-1] + b"\x01", "checksum"),
     ):

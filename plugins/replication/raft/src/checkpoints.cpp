@@ -145,12 +145,16 @@ void Checkpoints::save_in_background(Position applied) {
 }
 
 std::uint64_t Checkpoints::compact_index(std::uint64_t log_start) {
-  const std::uint64_t replayed_from = checkpoint_ ? last_byte_of(checkpoint_->position) : 0;
+  const Position at = checkpoint_ ? checkpoint_->position : Position{};
+  const std::uint64_t replayed_from =
+      node_.keeps(Rule::kKeepIndexAtSegmentEnd) ? last_byte_of(at) : at.offset;
   auto expired = node_.index.compact(std::min(log_start, replayed_from));
   if (!expired.empty()) {
     writer_.write_acknowledged(writer_.acknowledged().tip);
     const auto remove = [this, names = std::move(expired)] {
-      node_.env.files.sync(Acknowledged::kFile);  // it names the first file that must exist
+      if (node_.keeps(Rule::kSyncBeforeRemovingIndex)) {
+        node_.env.files.sync(Acknowledged::kFile);  // it names the first file that must exist
+      }
       for (const std::string& name : names) {
         node_.env.files.remove(name);
       }

@@ -79,7 +79,9 @@ void Driver::check_lost_entries() {
     node_.env.broker.log(TENON_LOG_WARN, "this node has all its entries again and votes as usual");
     node_.env.files.sync(Acknowledged::kFile);
     node_.state.lost = {};
-    writer_.cut_log();  // a crash may have left a tail, which was kept meanwhile
+    if (node_.keeps(Rule::kCutTailAfterRefetch)) {
+      writer_.cut_log();  // a crash may have left a tail, which was kept meanwhile
+    }
     node_.save_state();
   }
 }

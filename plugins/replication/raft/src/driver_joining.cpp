@@ -97,7 +97,7 @@ bool Driver::receive_joining(const Message& m) {
   const bool taken =
       member != nullptr ? member->disk != m.from_disk : node_.members().is_retired(m.from);
   if (!node_.settings.auto_rejoin || !taken || m.group != 0 || m.report.log_end != 0 ||
-      m.speaks < 2 || !node_.settings.peers.contains(sender) || peers_.has_running_member(sender)) {
+      !node_.settings.peers.contains(sender) || peers_.has_running_member(sender)) {
     return false;
   }
   std::uint64_t id = sender;
@@ -108,8 +108,6 @@ bool Driver::receive_joining(const Message& m) {
   if (told_to_lead() && id <= UINT16_MAX) {
     Message invitation;
     invitation.type = Type::kInvitation;
-    invitation.wire = 2;
-    invitation.speaks = std::max(invitation.wire, node_.settings.wire);
     invitation.from = node_.settings.node;
     invitation.to = m.from;
     invitation.group = node_.state.group;

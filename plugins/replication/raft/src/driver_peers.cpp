@@ -40,8 +40,6 @@ std::string Driver::rejection_reason(const Message& m) const {
 }
 
 std::string Driver::receive(const Message& m) {
-  // Even a node that is not heeded closes its connection at a message of a later wire.
-  peers_.limit_wire(m.from, m.speaks);
   if (receive_joining(m)) {
     return {};
   }
@@ -52,13 +50,11 @@ std::string Driver::receive(const Message& m) {
     sender.problem_seen = node_.now;
     return why;
   }
-  const bool is_new =
-      !peers_.is_present(m.from) || sender.disk != m.from_disk || sender.speaks != m.speaks;
+  const bool is_new = !peers_.is_present(m.from) || sender.disk != m.from_disk;
   sender.heard = node_.now;
   sender.lost = false;
   sender.group = m.group;
   sender.disk = m.from_disk;
-  sender.speaks = m.speaks;
   sender.knows_us = m.to_disk == node_.state.disk;
   if (m.tells_capabilities()) {
     sender.capabilities = m.capabilities;
@@ -66,7 +62,7 @@ std::string Driver::receive(const Message& m) {
   }
   if (m.type == Type::kReport) {
     Report earlier = std::exchange(sender.report, m.report);
-    if (m.wire < peers_.wire_of(m.from)) {  // it has not heard us yet, and so cannot tell its rank
+    if (m.report.is_greeting()) {  // it tells no rank
       sender.report.doubt = std::move(earlier.doubt);
     }
     if (node_.led_term != 0 && !m.report.fit &&
@@ -207,11 +203,6 @@ void Driver::send_report(NodeId to) {
               succession_.doubt(),
               succession_.has_failed_lately() || sender_.unsent().at(node_.env.log).has_value(),
               std::max(node_.index.start(), node_.env.log.bounds().min)};
-  // A leader of wire 2 knows no ranks, but picks an unregistered successor last. If it is
-  // unregistered itself, it needs the truth.
-  if (m.report.doubt.rank != 0 && peers_.wire_of(to) < 3 && peers_.of(to).report.registered) {
-    m.report.registered = false;
-  }
   sender_.transmit(m);
 }
 

@@ -22,12 +22,10 @@ bool is_for_the_leader(Command::Verb verb) {
 
 }  // namespace
 
-/// A leader of wire 1 takes no commands from peers: the operator is told its address.
 bool Driver::relays(Operation& op) {
   const NodeId leader = peers_.live_leader();
   if (op.relay.leader == 0 && !op.acted && !op.command.from_peer && node_.led_term == 0 &&
-      leader != 0 && leader != node_.settings.node && peers_.wire_of(leader) >= 2 &&
-      is_for_the_leader(op.command.verb)) {
+      leader != 0 && leader != node_.settings.node && is_for_the_leader(op.command.verb)) {
     op.relay.leader = leader;
     op.relay.id = node_.env.broker.random() | 1;
     op.acted = true;
@@ -48,8 +46,7 @@ Driver::CommandResult Driver::advance_relay(Operation& op) {
     }
     return std::pair(result.relayed.status, result.relayed.text);
   }
-  if (node_.now - peers_.of(relay.leader).heard > node_.seconds(kRelaySilenceSeconds) ||
-      peers_.wire_of(relay.leader) < 2) {
+  if (node_.now - peers_.of(relay.leader).heard > node_.seconds(kRelaySilenceSeconds)) {
     return std::pair(std::int32_t{TENON_TIMEOUT},
                      fmt::format("node {} got the command as the leader and is gone; it may have "
                                  "taken effect, see `tenon raft status`",
@@ -96,7 +93,7 @@ void Driver::receive_relayed(const Message& m) {
   asker.result.reset();
   const auto respond = [this, &asker, to = m.from, id = m.relayed.id](std::int32_t status,
                                                                       const std::string& text) {
-    if (asker.relayed_id == id && peers_.wire_of(to) >= 2) {
+    if (asker.relayed_id == id) {
       Message& result = asker.result.emplace();
       result.type = Type::kCommandResult;
       result.to = to;

@@ -51,6 +51,9 @@ enum class Rule {
   kYieldToFitter,
   kPassOverFailedLeaders,
   kHoldBackBase,
+  kCutTailAfterRefetch,
+  kKeepIndexAtSegmentEnd,
+  kSyncBeforeRemovingIndex,
 };
 
 struct Settings {
@@ -74,7 +77,6 @@ struct Settings {
   std::size_t cached_entries = 8192;
   std::size_t index_growth_bytes = 64U << 10;
   std::uint32_t state_slot_bytes = 32U << 10;
-  std::uint8_t wire = kWireVersion;  ///< lower for a simulated node of an earlier release
   Rule waived = Rule::kNone;
 };
 

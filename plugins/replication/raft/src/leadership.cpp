@@ -80,16 +80,9 @@ bool Leadership::propose_change() {
       return false;
     }
     applier_.keep_token(entry.index, change.token);
-  } else if (peers_.is_majority(
-                 [this](NodeId id) { return peers_.is_present(id) && peers_.wire_of(id) >= 2; })) {
+  } else {
     confirmations_.push_back({change, node_.index.last(), ++heartbeat_});
     node_.library->ping();
-  } else {
-    Entry entry;
-    if (!node_.library->propose(entry)) {
-      return false;
-    }
-    confirmations_.push_back({change, entry.index, 0});
   }
   changes_.pop_front();
   return true;
@@ -124,8 +117,7 @@ bool Leadership::confirm() {
   TENON_CHECK(node_.led_term != 0, "a node that does not lead confirms its leadership");
   const Confirmation& oldest = confirmations_.front();
   const auto follows = [&](NodeId id) {
-    return oldest.heartbeat == 0 ||
-           peers_.of(id).echoed >= EntryId{node_.led_term, oldest.heartbeat} ||
+    return peers_.of(id).echoed >= EntryId{node_.led_term, oldest.heartbeat} ||
            !node_.keeps(Rule::kConfirmLeadership);
   };
   // A later entry that is committed proves it too.

@@ -1,8 +1,7 @@
 // One term of a leader: it proposes what the broker appends and changes, and hands over.
 //
 // An empty change is Raft's read index: the leader numbers its heartbeats, followers return the last
-// number that they have seen, and nothing is stored. Followers of wire 1 return none; where the
-// majority needs one of them, an empty entry does the same.
+// number that they have seen, and nothing is stored.
 #pragma once
 
 #include "applier.h"
@@ -56,7 +55,7 @@ class Leadership {
   struct Confirmation {
     Change change;
     std::uint64_t after = 0;      ///< index
-    std::uint64_t heartbeat = 0;  ///< number; 0 = the entry `after` proves it
+    std::uint64_t heartbeat = 0;  ///< number
   };
 
   struct Handover {

@@ -14,9 +14,6 @@ namespace tenon::raft {
 
 using NodeId = std::uint16_t;  ///< 0 = none
 
-/// The highest version of the wire that this release speaks.
-inline constexpr std::uint8_t kWireVersion = 3;
-
 /// The numbers are stored, sent and known to the shim.
 enum class Kind : std::uint16_t {
   kEmpty = 0,   ///< the first entry of a leader
@@ -95,14 +92,15 @@ struct Report {
   std::uint64_t last_index = 0;
   std::uint64_t last_term = 0;
   bool fit = false;  ///< its disk takes writes and it is not stopping
-  // Since wire 2.
+  // A greeting ends here; see wire.h.
   bool registered = false;     ///< a name server knows it, so clients can find it
   bool full = false;           ///< it drops entries for want of room
   std::uint64_t arriving = 0;  ///< bytes so far of an incomplete bulk message from the addressee
-  // Since wire 3.
   Doubt doubt{};
   bool failed_as_leader = false;             ///< it would probably have to give the lead away again
   std::optional<std::uint64_t> log_start{};  ///< it can send entries from this offset on
+
+  bool is_greeting() const { return !log_start; }
 };
 
 /// A command that a follower passes on, or its result.
@@ -129,8 +127,7 @@ enum class Type : std::uint8_t {
   kHello = 64,
   kRejection = 65,
   kReport = 66,
-  kProgress = 67,  ///< consumer offsets and the like, opaque here
-  // Since wire 2.
+  kProgress = 67,       ///< consumer offsets and the like, opaque here
   kCommand = 68,        ///< an operator's command that a follower passes to the leader
   kCommandResult = 69,  ///< how it has ended
   kInvitation = 70,     ///< to an empty node whose id is used up: `index` is the one to take
@@ -138,8 +135,6 @@ enum class Type : std::uint8_t {
 
 struct Message {
   Type type = Type::kReport;
-  std::uint8_t speaks = 1;  ///< the highest version of the wire that the sender knows
-  std::uint8_t wire = 1;    ///< the version of this message: the highest that both sides know
   NodeId from = 0, to = 0;
   std::uint64_t group = 0;  ///< of the sender; 0 = none yet
   std::uint64_t from_disk = 0, to_disk = 0;
@@ -152,18 +147,16 @@ struct Message {
   Report report;            ///< kReport
   Relayed relayed;          ///< kCommand, kCommandResult
   Bytes payload;            ///< the bytes of the entries in a row, or the broker's metadata
-  /// Of the sender's broker, if tells_capabilities(). Release 1.1.0 has none, and skips them.
+  /// Of the sender's broker, if tells_capabilities().
   std::vector<std::string> capabilities{};
 
   bool has_data() const {
     return std::any_of(entries.begin(), entries.end(), [](const Entry& e) { return e.in_log(); });
   }
   bool asks_for_vote() const { return type == Type::kPreVote || type == Type::kVote; }
-  /// A node that comes back with another release may ask for votes before it reports.
+  /// A node that comes back with other plug-ins may ask for votes before it reports.
   bool tells_capabilities() const { return type == Type::kReport || asks_for_vote(); }
-  bool tells_force() const {
-    return wire >= 3 && (type == Type::kCommand || type == Type::kTimeoutNow);
-  }
+  bool tells_force() const { return type == Type::kCommand || type == Type::kTimeoutNow; }
   /// These keep their order on a connection of their own, so that heartbeats never wait for them.
   bool is_bulk() const {
     return type == Type::kAppend || type == Type::kBase || type == Type::kProgress ||

@@ -18,8 +18,7 @@ struct Peer {
   Tick heard = 0;     ///< 0 = never
   bool lost = false;  ///< a connection to it has failed since
   std::uint64_t group = 0, disk = 0;
-  std::uint8_t speaks = 1;  ///< as of its last message, or lowered by limit_wire()
-  bool knows_us = false;    ///< its last message named our disk
+  bool knows_us = false;  ///< its last message named our disk
   Report report;
   std::optional<std::vector<std::string>> capabilities;  ///< as it last told them
   bool capabilities_hold = false;  ///< no connection has failed since, as one does at a restart

@@ -10,19 +10,6 @@ const Peer& Peers::of(NodeId id) const {
   return found == peers_.end() ? kUnknown : found->second;
 }
 
-std::uint8_t Peers::wire_of(NodeId id) const {
-  return id == node_.settings.node ? node_.settings.wire
-                                   : std::min(node_.settings.wire, of(id).speaks);
-}
-
-void Peers::limit_wire(NodeId id, std::uint8_t speaks) {
-  for (auto& [other, peer] : peers_) {
-    if (!is_present(other) && node_.settings.name_of(other) == node_.settings.name_of(id)) {
-      peer.speaks = std::min(peer.speaks, speaks);
-    }
-  }
-}
-
 std::string Peers::address_of(NodeId id) const {
   if (const auto configured = node_.settings.peers.find(node_.settings.name_of(id));
       configured != node_.settings.peers.end()) {

@@ -37,12 +37,6 @@ class Peers {
     newcomer_address_ = std::move(address);
   }
 
-  /// The version of the wire that both sides know; 1 until the peer is heard. The Sender writes the
-  /// fields of that version. Types and kinds of entries of a later one must not be sent.
-  std::uint8_t wire_of(NodeId id) const;
-  /// A silent member with the same configured id may have left its address to the node `id`, so it
-  /// gets no later version than that node speaks.
-  void limit_wire(NodeId id, std::uint8_t speaks);
   std::string address_of(NodeId id) const;
   bool is_present(NodeId id) const;
   std::string problem_of(NodeId id) const;

@@ -196,8 +196,6 @@ void Sender::send_base(Message m) {
 
 void Sender::transmit(Message& m) {
   const Member* member = node_.members().find(m.to);
-  m.speaks = node_.settings.wire;
-  m.wire = peers_.wire_of(m.to);
   m.from = node_.settings.node;
   m.group = node_.state.group;
   m.from_disk = node_.state.disk;

@@ -70,9 +70,8 @@ bool Succession::is_fitter(NodeId id) const {
   if (report.doubt.rank >= doubt_.rank || !can_lead(id)) {
     return false;
   }
-  // Wire 1 does not tell of name servers, and such a node never gives way for want of one.
-  const bool hidden = !report.registered && peers_.wire_of(id) >= 2 &&
-                      (node_.env.broker.is_registered() || others_are_registered());
+  const bool hidden =
+      !report.registered && (node_.env.broker.is_registered() || others_are_registered());
   return !(hidden || report.failed_as_leader) || !node_.keeps(Rule::kPassOverFailedLeaders);
 }
 

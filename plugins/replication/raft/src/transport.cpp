@@ -162,11 +162,8 @@ class AsioTransport final : public Transport {
   }
 
   void note_hello(const wire::Hello& hello) {
-    if (!hello.access_control) {
-      peer_access_control_.erase(hello.from);
-    } else if (peer_access_control_.size() < kMaxRemembered ||
-               peer_access_control_.contains(hello.from)) {
-      peer_access_control_[hello.from] = {*hello.access_control, Clock::now()};
+    if (peer_access_control_.size() < kMaxRemembered || peer_access_control_.contains(hello.from)) {
+      peer_access_control_[hello.from] = {hello.access_control, Clock::now()};
     }
   }
 
@@ -312,7 +309,7 @@ class AsioTransport final : public Transport {
           self_.segment_bytes);
     }
     note_hello(hello);
-    if (require_access_control_ && hello.access_control != true) {
+    if (require_access_control_ && !hello.access_control) {
       return fmt::format(
           "node {} has not said that it has access control, which node {} requires; add the "
           "interceptor there",

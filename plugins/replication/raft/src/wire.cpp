@@ -9,6 +9,7 @@ namespace {
 constexpr std::uint32_t kMagic = 0x52515246;
 constexpr std::uint8_t kHeadVersion = 1;
 constexpr std::uint64_t kMaxNumber = std::uint64_t{1} << 62;  // sums of two do not overflow
+constexpr const char* kOtherVersion = "it speaks another version of the Raft protocol";
 
 std::string frame(const Head& kind, const Writer& fields, std::size_t payload_bytes) {
   Writer head;
@@ -58,8 +59,23 @@ void decode_entries(Reader& in, Message& m) {
   require(payload.rest().empty(), "the payload is longer than its entries");
 }
 
-void decode_by_type(Reader& in, Message& m) {
-  require(m.type <= Type::kProgress || m.wire >= 2, "the type of the message is unknown");
+void decode_report(Reader& in, std::uint8_t wire, Report& r) {
+  r.address = in.text();
+  r.broker_address = in.text();
+  in.get(r.log_end, r.last_index, r.last_term);
+  r.fit = in.next<std::uint8_t>() != 0;
+  if (wire == 1) {
+    return;
+  }
+  require(wire == kVersion, kOtherVersion);
+  r.registered = in.next<std::uint8_t>() != 0;
+  r.full = in.next<std::uint8_t>() != 0;
+  in.get(r.arriving, r.log_start.emplace(), r.doubt.rank);
+  r.failed_as_leader = in.next<std::uint8_t>() != 0;
+  r.doubt.reason = in.text();
+}
+
+void decode_by_type(Reader& in, std::uint8_t wire, Message& m) {
   switch (m.type) {
     case Type::kAppend:
       decode_entries(in, m);
@@ -82,20 +98,7 @@ void decode_by_type(Reader& in, Message& m) {
       require(m.relayed.id != 0 && m.payload.view.empty(), "the command is impossible");
       return;
     case Type::kReport:
-      m.report.address = in.text();
-      m.report.broker_address = in.text();
-      in.get(m.report.log_end, m.report.last_index, m.report.last_term);
-      m.report.fit = in.next<std::uint8_t>() != 0;
-      if (m.wire >= 2) {
-        m.report.registered = in.next<std::uint8_t>() != 0;
-        m.report.full = in.next<std::uint8_t>() != 0;
-        in.get(m.report.arriving);
-      }
-      if (m.wire >= 3) {
-        in.get(m.report.log_start.emplace(), m.report.doubt.rank);
-        m.report.failed_as_leader = in.next<std::uint8_t>() != 0;
-        m.report.doubt.reason = in.text();
-      }
+      decode_report(in, wire, m.report);
       [[fallthrough]];
     case Type::kAppendResponse:
     case Type::kVote:
@@ -144,13 +147,9 @@ std::string encode(const Message& m) {
     out.text(r.address)
         .text(r.broker_address)
         .put(r.log_end, r.last_index, r.last_term, std::uint8_t{r.fit});
-    if (m.wire >= 2) {
-      out.put(std::uint8_t{r.registered}, std::uint8_t{r.full}, r.arriving);
-    }
-    if (m.wire >= 3) {
-      out.put(r.log_start.value_or(0), r.doubt.rank, std::uint8_t{r.failed_as_leader});
-      out.text(r.doubt.reason);
-    }
+    out.put(std::uint8_t{r.registered}, std::uint8_t{r.full}, r.arriving);
+    out.put(r.log_start.value_or(0), r.doubt.rank, std::uint8_t{r.failed_as_leader});
+    out.text(r.doubt.reason);
   }
   if (m.tells_force()) {
     out.put(std::uint8_t{m.force});
@@ -161,16 +160,14 @@ std::string encode(const Message& m) {
       out.text(name);
     }
   }
-  return frame({.type = m.type, .speaks = m.speaks, .wire = m.wire}, out, m.payload.view.size());
+  return frame({.type = m.type, .speaks = kVersion, .wire = kVersion}, out, m.payload.view.size());
 }
 
 std::string encode(const Hello& hello) {
   Writer out;
   out.text(hello.cluster).text(hello.broker_name);
   out.put(hello.from, hello.to, hello.segment_bytes, std::uint8_t{hello.bulk});
-  if (hello.access_control) {
-    out.put(std::uint8_t{*hello.access_control});
-  }
+  out.put(std::uint8_t{hello.access_control});
   return frame({.type = Type::kHello}, out, 0);
 }
 
@@ -181,8 +178,7 @@ std::string encode_rejection(std::string_view reason) {
 Head decode_head(std::string_view bytes) {
   Reader in(bytes);
   require(in.next<std::uint32_t>() == kMagic, "it does not speak Tenon's Raft protocol");
-  require(in.next<std::uint8_t>() == kHeadVersion,
-          "it speaks another version of the Raft protocol");
+  require(in.next<std::uint8_t>() == kHeadVersion, kOtherVersion);
   Head head{.type = static_cast<Type>(in.next<std::uint8_t>())};
   head.speaks = static_cast<std::uint8_t>(in.next<std::uint8_t>() + 1);
   head.wire = static_cast<std::uint8_t>(in.next<std::uint8_t>() + 1);
@@ -191,17 +187,17 @@ Head decode_head(std::string_view bytes) {
           "the checksum of the head is wrong");
   require(head.field_bytes <= kMaxFieldBytes && head.payload_bytes <= kMaxPayloadBytes,
           "the frame is too long");
-  require(head.wire >= 1 && head.wire <= head.speaks && head.wire <= kWireVersion,
-          "it speaks another version of the Raft protocol");
+  require(head.wire >= 1 && head.wire <= head.speaks && head.wire <= kVersion, kOtherVersion);
   return head;
 }
 
 Message decode_message(const Head& head, const Bytes& body) {
+  require(head.speaks >= kVersion,
+          "the calling node's release is too old; upgrade the broker group to 1.5.0 first, or stop "
+          "all its nodes and upgrade them together");
   Reader in = fields_of(head, body.view);
   Message m;
   m.type = head.type;
-  m.speaks = head.speaks;
-  m.wire = head.wire;
   m.payload = {body.owner, body.view.substr(head.field_bytes)};
   in.get(m.group,
          m.from_disk,
@@ -218,8 +214,8 @@ Message decode_message(const Head& head, const Bytes& body) {
           "a term or an index is impossibly high");
   require(m.from_disk != 0 && (m.type == Type::kReport || (m.group != 0 && m.term != 0)),
           "the message lacks its disk, group or term");
-  decode_by_type(in, m);
-  m.force = m.tells_force() && in.next<std::uint8_t>() != 0;
+  decode_by_type(in, head.wire, m);
+  m.force = m.tells_force() && head.wire == kVersion && in.next<std::uint8_t>() != 0;
   if (m.tells_capabilities() && !in.rest().empty()) {
     for (auto left = in.next<std::uint16_t>(); left > 0; --left) {
       m.capabilities.push_back(in.text());
@@ -236,9 +232,7 @@ Hello decode_hello(const Head& head, std::string_view body) {
   hello.broker_name = in.text();
   in.get(hello.from, hello.to, hello.segment_bytes);
   hello.bulk = in.next<std::uint8_t>() != 0;
-  if (!in.rest().empty()) {
-    hello.access_control = in.next<std::uint8_t>() != 0;
-  }
+  hello.access_control = !in.rest().empty() && in.next<std::uint8_t>() != 0;
   require(hello.from != 0, "its node id is 0");
   return hello;
 }

@@ -6,8 +6,11 @@
 //   fields   by type, big-endian
 //   payload  the bytes of the entries, or metadata; their CRC-32s are among the fields
 //
-// Each message says which version its sender speaks and in which one it is written, both less one:
-// a node of wire 1 sends zeros there and reads neither. A peer gets wire 1 until it has been heard.
+// A message says which version of the wire its sender speaks and in which one it is written, both
+// less one. Hellos and rejections have zeros there, so that every release can read them.
+//
+// All messages are sent in wire 3. A node of 1.5.0 speaks it, but invites in wire 2, and writes wire 1
+// until it has heard its peer. Its report is then a short *greeting*, and no message has `force`.
 //
 // Decoders throw Failure(TENON_CORRUPT) with the reason. They check all that the library would
 // panic on and that can be seen in one message.
@@ -17,12 +20,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 
 namespace tenon::raft::wire {
 
+inline constexpr std::uint8_t kVersion = 3;
 inline constexpr std::size_t kHeadBytes = 24;
 inline constexpr std::uint32_t kMaxFieldBytes = 1U << 20;
 inline constexpr std::uint32_t kMaxPayloadBytes = 1U << 30;
@@ -39,7 +42,7 @@ struct Hello {
   NodeId from = 0, to = 0;
   std::uint64_t segment_bytes = 0;
   bool bulk = false;
-  std::optional<bool> access_control{};  ///< of the sender; release 1.0.1 does not say
+  bool access_control = false;  ///< of the sender
 };
 
 /// Head and fields; the message's payload follows them.

@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 
 #include <string>
+#include <vector>
 
 namespace tenon::raft::sim {
 namespace {
@@ -36,6 +37,17 @@ Message decode_frame(const std::string& frame) {
   return wire::decode_message(head, Bytes::of(frame.substr(wire::kHeadBytes)));
 }
 
+/// Decodes the fields that all messages have, followed by `more`, under a head with these versions.
+Message decode_fields(wire::Head head, const std::string& more = {}) {
+  Message heartbeat;
+  heartbeat.type = Type::kHeartbeat;
+  heartbeat.group = heartbeat.from_disk = heartbeat.term = 1;
+  const std::string fields = frame_of(heartbeat).substr(wire::kHeadBytes) + more;
+  head.field_bytes = static_cast<std::uint32_t>(fields.size());
+  head.field_crc = crc_of(fields);
+  return wire::decode_message(head, Bytes::of(fields));
+}
+
 TEST_SUITE("raft/formats") {
   TEST_CASE("an append survives the wire, and no flipped bit or lost byte does") {
     const std::string frame = frame_of(sample_append());
@@ -55,9 +67,6 @@ TEST_SUITE("raft/formats") {
     Message m = sample_append();
     SUBCASE("a proposal") {
       m.type = static_cast<Type>(2);
-    }
-    SUBCASE("a type of a later wire") {
-      m.type = Type::kCommand;
     }
     SUBCASE("term 0") {
       m.term = 0;
@@ -83,29 +92,29 @@ TEST_SUITE("raft/formats") {
     CHECK_THROWS_AS(decode_frame(frame_of(m)), Failure);
   }
 
-  TEST_CASE("a message of wire 1 only offers wire 2, in bytes that wire 1 does not read") {
-    Message m;
-    m.from_disk = 12;
-    m.report.registered = true;
-    m.report.arriving = 7;
-    const std::string old_frame = frame_of(m);
-    CHECK(old_frame.substr(4, 4) == std::string("\1\102\0\0", 4));
+  TEST_CASE("what a node of 1.5.0 writes before it has heard its peer is read") {
+    Writer fields;
+    fields.text("raft:1").text("broker:1");
+    fields.put(std::uint64_t{7}, std::uint64_t{8}, std::uint64_t{9}, std::uint8_t{1});
+    fields.put(std::uint16_t{1}).text("filter.type");
+    const Message m = decode_fields({.type = Type::kReport, .speaks = 3, .wire = 1}, fields.out);
+    CHECK(m.report.is_greeting());
+    CHECK(m.report.last_term == 9);
+    CHECK(m.capabilities == std::vector<std::string>{"filter.type"});
+    CHECK_FALSE(decode_frame(frame_of(m)).report.is_greeting());
+    CHECK_FALSE(decode_fields({.type = Type::kTimeoutNow, .speaks = 3, .wire = 1}).force);
+    CHECK_NOTHROW(decode_fields({.type = Type::kInvitation, .speaks = 3, .wire = 2}));
+  }
 
-    m.speaks = 2;
-    const std::string offer = frame_of(m);
-    CHECK(offer.substr(4, 4) == std::string("\1\102\1\0", 4));
-    CHECK(offer.substr(wire::kHeadBytes) == old_frame.substr(wire::kHeadBytes));
-    CHECK(decode_frame(offer).speaks == 2);
-    CHECK_FALSE(decode_frame(offer).report.registered);
+  TEST_CASE("a node that lacks this wire is rejected, and one that has a later wire too is not") {
+    CHECK_THROWS_WITH(decode_fields({.type = Type::kHeartbeat, .speaks = 2, .wire = 2}),
+                      doctest::Contains("release is too old"));
+    CHECK_NOTHROW(decode_fields({.type = Type::kHeartbeat, .speaks = 4, .wire = 3}));
 
-    m.wire = 2;
-    CHECK(decode_frame(frame_of(m)).report.registered);
-    CHECK(decode_frame(frame_of(m)).report.arriving == 7);
-
-    m.speaks = kWireVersion + 1;
-    CHECK(decode_frame(frame_of(m)).speaks == kWireVersion + 1);
-    m.wire = kWireVersion + 1;
-    CHECK_THROWS_WITH(decode_frame(frame_of(m)), "it speaks another version of the Raft protocol");
+    std::string head = frame_of(sample_append()).substr(0, wire::kHeadBytes - 4);
+    head[6] = head[7] = wire::kVersion;  // the next version, less one
+    CHECK_THROWS_WITH(wire::decode_head(head + Writer().put(crc_of(head)).out),
+                      "it speaks another version of the Raft protocol");
   }
 
   TEST_CASE("a torn write leaves the previous value; two damaged slots are an error") {

@@ -73,24 +73,6 @@ TEST_SUITE("raft/joining") {
     CHECK(group[2].detail("voters") == "201,202,203");
   }
 
-  TEST_CASE_FIXTURE(SelfFormed, "an empty node of an earlier release gets only its own wire") {
-    complete();
-    group[3].wipe();
-    group[3].set_wire(2);
-    group[3].start();
-    bool is_invited = false;
-    int unreadable = 0;  // Each of these would close the connection that carries the invitation.
-    group.loses = [&](const Message& m) {
-      is_invited = is_invited || m.type == Type::kInvitation;
-      unreadable += is_invited && m.from == 1 && m.to % 100 == 3 && m.wire > 2 ? 1 : 0;
-      return false;
-    };
-    wait(100);
-    CHECK(is_invited);
-    CHECK(unreadable == 0);
-    complete();
-  }
-
   TEST_CASE_FIXTURE(SelfFormed, "an empty node does not help one that lags to a majority") {
     complete();
     group[2].kill();

@@ -209,7 +209,7 @@ void Node::wipe() {
 }
 
 void Node::set_rank(std::uint8_t rank) {
-  rank_ = settings_.wire >= 3 ? rank : std::uint8_t{0};
+  rank_ = rank;
   drive([this](Driver& driver) { driver.set_doubt({rank_, "its clock is wrong"}); });
 }
 

@@ -53,11 +53,9 @@ class Node final : Broker, Network, Workers {
   /// Kills the node and gives it an empty disk.
   void wipe();
   void command(Command::Verb verb, NodeId node = 0, bool force = false);
-  /// The broker's verdict, which it repeats at each start. One of an earlier wire has none.
+  /// The broker's verdict, which it repeats at each start.
   void set_rank(std::uint8_t rank);
   std::uint8_t rank() const { return rank_; }
-  /// It takes effect at the next start.
-  void set_wire(std::uint8_t wire) { settings_.wire = wire; }
 
   NodeId id() const { return settings_.node; }
   NodeId member() const { return member_; }  ///< differs once it has rejoined
@@ -178,14 +176,10 @@ struct Totals {
 /// Which disks a schedule loses. With any, the nodes have auto_init and auto_rejoin.
 enum class LostDisks { kNone, kMinority, kAllButOne };
 
-/// Without ranks, all nodes speak wire 2. With them, some schedules have one such node.
-enum class Ranks { kNone, kRandom };
-
 /// A random schedule of faults, then healing. Throws what went wrong.
 void run_schedule(std::uint64_t seed,
                   Rule waived,
                   Totals& totals,
-                  LostDisks lost = LostDisks::kNone,
-                  Ranks ranks = Ranks::kRandom);
+                  LostDisks lost = LostDisks::kNone);
 
 }  // namespace tenon::raft::sim

@@ -14,11 +14,10 @@ constexpr int kSteps = 4000;
 
 class Schedule {
  public:
-  Schedule(std::uint64_t seed, Rule waived, LostDisks lost, Ranks ranks)
+  Schedule(std::uint64_t seed, Rule waived, LostDisks lost)
       : group_(seed, seed % 3 == 2 ? 5 : 3, waived, lost != LostDisks::kNone),
         dice_(group_.dice),
         lost_(lost),
-        ranks_(ranks),
         members_change_(seed % 3 == 1 && lost == LostDisks::kNone),
         calm_(50 + dice_.below(200)) {
     if (lost == LostDisks::kNone && dice_.one_in(4)) {  // a plain store becomes the first member
@@ -29,9 +28,6 @@ class Schedule {
       log.durable = log.end();
     }
     for (auto& [id, node] : group_.nodes) {
-      if (ranks == Ranks::kNone || id == seed % 16) {
-        node.set_wire(2);
-      }
       node.commit_log.crowded = dice_.one_in(2);
       node.start();
     }
@@ -50,7 +46,7 @@ class Schedule {
       if (members_change_ && dice_.one_in(100)) {
         change_members();
       }
-      if (ranks_ == Ranks::kRandom && dice_.one_in(500)) {
+      if (dice_.one_in(500)) {
         Node& judged = often_the_leader();
         judged.set_rank(static_cast<std::uint8_t>(dice_.below(3)));
       }
@@ -308,7 +304,6 @@ class Schedule {
   Group group_;
   Dice& dice_;
   LostDisks lost_;
-  Ranks ranks_;
   const Node* survivor_ = nullptr;
   bool members_change_;
   bool may_damage_ = !members_change_ && lost_ == LostDisks::kNone;
@@ -319,8 +314,8 @@ class Schedule {
 
 }  // namespace
 
-void run_schedule(std::uint64_t seed, Rule waived, Totals& totals, LostDisks lost, Ranks ranks) {
-  Schedule(seed, waived, lost, ranks).run(totals);
+void run_schedule(std::uint64_t seed, Rule waived, Totals& totals, LostDisks lost) {
+  Schedule(seed, waived, lost).run(totals);
 }
 
 }  // namespace tenon::raft::sim

@@ -7,6 +7,7 @@
 
 #include <exception>
 #include <string>
+#include <utility>
 
 namespace tenon::raft::sim {
 namespace {
@@ -45,10 +46,13 @@ TEST_SUITE("raft/simulator") {
     }
   }
 
+  // After a change that moves the schedules, search again for seeds that need these rules.
   TEST_CASE("rare schedules: a crash while entries are refetched, a power cut after retention") {
-    for (const std::uint64_t seed : {1083U, 9063U, 9951U, 12555U}) {
+    for (const auto& [seed, rule] : {std::pair(5031U, Rule::kCutTailAfterRefetch),
+                                     std::pair(6438U, Rule::kKeepIndexAtSegmentEnd)}) {
       Totals totals;
-      CHECK_NOTHROW(run_schedule(seed, Rule::kNone, totals, LostDisks::kNone, Ranks::kNone));
+      CHECK(violation_of(seed, Rule::kNone, totals).empty());
+      CHECK_FALSE(violation_of(seed, rule, totals).empty());
     }
   }
 
@@ -70,6 +74,7 @@ TEST_SUITE("raft/simulator") {
         {Rule::kVerifyAtRecovery, "verify at recovery"},
         {Rule::kCutUnproposed, "cut the unproposed tail"},
         {Rule::kCloseGate, "settle the waiters"},
+        {Rule::kSyncBeforeRemovingIndex, "sync before an index file is removed"},
         {Rule::kMarkReset, "mark a reset"},
         {Rule::kCurrentMembersInBase, "current members in a base"},
         {Rule::kReportBaseSent, "report a base as sent"},

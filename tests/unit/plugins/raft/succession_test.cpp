@@ -135,25 +135,28 @@ TEST_SUITE("raft/succession") {
           "node 1 (rank 3): its clock is wrong; node 2 (rank 2): its clock is wrong");
   }
 
-  TEST_CASE("a leader that stops picks the fit node, even if it knows no ranks") {
-    for (const std::uint8_t wire : {std::uint8_t{2}, kWireVersion}) {
-      Group group(1, 3, Rule::kNone);
-      group[1].set_wire(wire);
-      form_with_ranks(group, 1, 0);
-      CHECK(group.command(1, Command::Verb::kLeave) == TENON_OK);
-      CHECK(group.leader() == &group[3]);
-      CHECK(group[2].term() == 0);
-    }
+  TEST_CASE("a leader that stops picks the fit node") {
+    Group group(1, 3, Rule::kNone);
+    form_with_ranks(group, 1, 0);
+    CHECK(group.command(1, Command::Verb::kLeave) == TENON_OK);
+    CHECK(group.leader() == &group[3]);
+    CHECK(group[2].term() == 0);
   }
 
-  TEST_CASE("a node of an earlier wire counts as fit") {
-    for (const std::uint8_t wire : {std::uint8_t{1}, std::uint8_t{2}}) {
-      Group group(1, 3, Rule::kNone);
-      group[3].set_wire(wire);
-      form_with_ranks(group, 1, 0);
-      group[1].set_rank(1);
-      CHECK_NOTHROW(expect_lead_stays(group, 3));
-    }
+  TEST_CASE("a greeting leaves its sender's rank as it was") {
+    Group group(1, 3, Rule::kNone);
+    Message greeting;
+    group.loses = [&greeting](const Message& m) {
+      if (m.type == Type::kReport && m.from == 2 && m.to == 1) {
+        greeting = m;
+      }
+      return false;
+    };
+    form_with_ranks(group, 1, 0);
+    greeting.report.doubt = {};
+    greeting.report.log_start.reset();
+    group[1].drive([&greeting](Driver& driver) { CHECK(driver.receive(greeting).empty()); });
+    CHECK(group[1].detail("doubtful") == "node 2 (rank 1): its clock is wrong");
   }
 
   TEST_CASE("a transfer to a doubtful node needs force, which lasts for one term") {
