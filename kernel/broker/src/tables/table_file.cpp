@@ -10,16 +10,15 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <fstream>
 #include <utility>
 
 namespace tenon::broker {
 namespace {
 
 constexpr std::string_view kJournalFormat = "tenon-journal/1 ";
-/// Releases up to 1.2.0 would skip messages of a topic with compressed batches. They do not start beside
-/// a journal of another format, and quote its first line. So one stays while a table has that attribute.
-constexpr std::string_view kBarringFormat = "tenon-journal/2 batch.compression needs Tenon 1.3 ";
+/// Releases 1.3.0 to 1.5.0 have given the same format this name if a topic had compressed batches.
+constexpr std::string_view kJournalFormatAlias =
+    "tenon-journal/2 batch.compression needs Tenon 1.3 ";
 constexpr std::size_t kJournalPrefixBytes = 9;
 constexpr std::uint64_t kRewritePauseMinNs = 1'000'000'000;
 constexpr std::uint64_t kRewritePauseEntryNs = 250'000;
@@ -30,17 +29,6 @@ std::string journal_line(std::string_view record) {
 
 std::string journal_header(std::uint32_t file_crc, std::string_view format = kJournalFormat) {
   return fmt::format("{}{:08x}", format, file_crc);
-}
-
-/// @param json  a table, or a change of one
-bool bars_older_releases(std::string_view json) noexcept {
-  return json.find(R"("batch.compression":"true")") != std::string_view::npos;
-}
-
-bool is_barring_journal(const std::filesystem::path& path) {
-  std::string header;
-  std::getline(std::ifstream(path), header);
-  return header.find(kBarringFormat) == kJournalPrefixBytes;
 }
 
 }  // namespace
@@ -62,9 +50,6 @@ Result<TableFile::Journal> TableFile::load(const Parse& parse) {
     const auto own = read_text_file(path_);
     origin_ = own.has_value() && own.value() == text ? TableOrigin::kFile : TableOrigin::kBackup;
     file_crc_ = crc32(as_bytes(text));
-    if (bars_older_releases(text)) {
-      replaced();  // its journal may be missing
-    }
     if (text.find(member_) == std::string_view::npos) {
       log_warn("broker",
                "a file has no member {} and counts as empty; if it is the wrong file, stop the "
@@ -107,9 +92,9 @@ Result<TableFile::Journal> TableFile::read_journal() {
                excerpt(record));
     } else if (number > 1) {
       journal.records.emplace_back(record);
-    } else if (record.starts_with(kJournalFormat) || record.starts_with(kBarringFormat)) {
+    } else if (record.starts_with(kJournalFormat) || record.starts_with(kJournalFormatAlias)) {
       continues_file = file_crc_ && (record == journal_header(*file_crc_) ||
-                                     record == journal_header(*file_crc_, kBarringFormat));
+                                     record == journal_header(*file_crc_, kJournalFormatAlias));
     } else {
       return Error{Errc::kIncompatible,
                    fmt::format("{} has the unknown format '{}'; start and stop the version that "
@@ -152,8 +137,7 @@ Result<> TableFile::sync(std::size_t entries, const Text& text) {
   if (lines.empty() && !must_rewrite_.load()) {
     return ok();
   }
-  if (must_rewrite_.load() || entries <= kSmallTable || !file_crc_ ||
-      (bars_older_releases(lines) && !is_barring_journal(journal_path_))) {
+  if (must_rewrite_.load() || entries <= kSmallTable || !file_crc_) {
     return rewrite_locked(text);
   }
   const bool fresh = !std::exchange(has_journal_, true);
@@ -184,11 +168,7 @@ Result<> TableFile::rewrite_locked(const Text& text) {
   const std::string content = text();
   TENON_TRY(save_json_file(path_, content));
   file_crc_ = crc32(as_bytes(content));
-  if (bars_older_releases(content)) {
-    TENON_TRY(
-        replace_file(journal_path_, journal_line(journal_header(*file_crc_, kBarringFormat))));
-    has_journal_ = true;
-  } else if (has_journal_) {
+  if (has_journal_) {
     TENON_TRY(remove_file(journal_path_));
     has_journal_ = false;
   }

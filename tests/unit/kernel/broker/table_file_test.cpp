@@ -7,9 +7,12 @@
 #include "tables/topics.h"
 #include "util/shared_map.h"
 
+#include "tenon/base/crc32.h"
+#include "tenon/base/endian.h"
 #include "tenon/base/file_calls.h"
 
 #include <doctest/doctest.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -153,6 +156,20 @@ TEST_SUITE("broker/table_file") {
     write_text(t.journal, damaged);
     CHECK(t.after_crash().topics.contains("Second"));
     CHECK(warnings.count("topics.json.journal", "line=2") == 1);
+  }
+
+  TEST_CASE("a journal under the name that 1.5.0 gives it beside compressed batches is read") {
+    LargeTopics t;
+    t.add("New");
+    const std::string whole = read_text(t.journal);
+    const std::string header = fmt::format(
+        "tenon-journal/2 batch.compression needs Tenon 1.3 {:08x}", crc32(as_bytes(t.snapshot)));
+    write_text(t.journal,
+               fmt::format(
+                   "{:08x} {}{}", crc32(as_bytes(header)), header, whole.substr(whole.find('\n'))));
+    const Warnings warnings;
+    CHECK(t.after_crash().topics.contains("New"));
+    CHECK(warnings.count("topics.json", "was replaced") == 0);
   }
 
   TEST_CASE("a file that another broker wrote after our crash wins over the journal") {
