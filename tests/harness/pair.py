@@ -63,6 +63,11 @@ def remembers(master, slave):
         return f':{slave.port}"' in f.read()
 
 
+def poll_fields(address, broker_id=1):
+    """Of a replica's first request for the master's metadata."""
+    return {"brokerName": "broker-a", "brokerAddr": address, "brokerId": broker_id, "epoch": 0, "changes": 1}
+
+
 def problem(slave):
     return slave.status()["details"].get("problem", "")
 

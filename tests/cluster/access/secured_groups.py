@@ -22,6 +22,7 @@ from tests.harness.pair import (
     Wire,
     fails,
     lose_tail,
+    poll_fields,
     problem,
     states,
     succeeds,
@@ -365,7 +366,7 @@ def pair_changes(ctx):
 def secrets(ctx):
     site = Site(ctx)
     master, slave = start_pair(site)
-    poll = {"brokerName": "broker-a", "brokerAddr": "127.0.0.1:1", "brokerId": 9, "epoch": 0, "accounts": ""}
+    poll = poll_fields(slave.address) | {"accessControl": "true", "accounts": ""}
     assert ALICE[1].encode() in master.call(remoting.REPLICA_STATE, poll).body
     with master.client(account=ALICE) as c:
         for code in (remoting.REPLICA_STATE, remoting.COMMAND, remoting.GET_CONFIG):

@@ -4,7 +4,7 @@ import os
 
 from tests.harness import case, remoting, wait_for
 from tests.harness.findings import wait_ended, wait_found
-from tests.harness.pair import MODES, TOPIC, Pair, commit, committed, node, remembers, succeeds
+from tests.harness.pair import MODES, TOPIC, Pair, commit, committed, node, poll_fields, remembers, succeeds
 
 
 def damaged_master(ctx, mode):
@@ -43,11 +43,20 @@ def stop_after_the_first_poll(ctx):
     master = node(ctx, None, 0, "async")
     for i in range(1, 5):  # its periodic save may come between the two by chance
         slave = node(ctx, None, i, "async")
-        a = master.start().call(
-            remoting.REPLICA_STATE, {"brokerName": "broker-a", "brokerAddr": slave.address, "brokerId": i, "epoch": 0}
-        )
+        a = master.start().call(remoting.REPLICA_STATE, poll_fields(slave.address, i))
         master.stop()
-        assert a.code == 0 and remembers(master, slave), (i, a.code, a.remark)
+        assert remembers(master, slave), (i, a.code, a.remark)
+
+
+@case("async/replica-too-old")
+def replica_too_old(ctx):
+    """A replica that does not ask for changes would skip them, so it gets no metadata."""
+    pair = Pair(ctx, "async").join()
+    fields = poll_fields(pair.slave.address)
+    assert pair.master.call(remoting.REPLICA_STATE, fields).code == 0
+    del fields["changes"]
+    response = pair.master.call(remoting.REPLICA_STATE, fields)
+    assert response.code != 0 and "release is too old" in response.remark and not response.body, response
 
 
 @case("sync/answered-changes")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests import harness
 from tests.harness import Broker, case, done, remoting, sanitizers, wait_for
-from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, succeeds
+from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, poll_fields, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 
 OFFSET_MOVED = 21
@@ -258,10 +258,10 @@ def remembered_slave(ctx):
     """A slave gets the tables, with which it can be promoted, only once a restarted master would ask it."""
     master = Pair(ctx, "async").master
     address = f"127.0.0.1:{harness.free_port()}"
-    poll = {"brokerName": "broker-a", "brokerAddr": address, "brokerId": 1, "epoch": 0}
+    poll = poll_fields(address)
     with unwritable(master, "role.json"):
         assert all("role.json" in (master.call(remoting.REPLICA_STATE, poll).remark or "") for _ in range(2))
-    done(master.call(remoting.REPLICA_STATE, poll))
+    wait_for("the master gives up comparing", lambda: master.call(remoting.REPLICA_STATE, poll).code == 0)
     master.kill()
     assert address in config_file(master, "role.json").read_text()
 

@@ -115,7 +115,7 @@ void InnerBatch::append_record(std::string& out) {
 }
 
 std::int32_t readable_count(const MessageView& record) noexcept {
-  // Trap: releases up to 1.2 give another compressed batch one entry, and all nodes must agree.
+  // Trap: stored queues have one entry for another compressed batch, and all nodes must agree.
   if ((record.sys_flag & kInnerBatchFlags) != kInnerBatchFlags ||
       (is_compressed_record(record) && !is_packed_batch(record))) {
     return 0;

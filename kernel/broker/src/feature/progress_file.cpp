@@ -31,7 +31,7 @@ bool is_worth_saving(const CheckpointKind& kind, const Checkpoint& safe, const P
                                                    : before->second != safe;
 }
 
-/// The last line of the file. Releases up to 1.1.0 write none, and take it for an unknown feature's.
+/// The last line of the file. A file of a release up to 1.1.0 has none.
 constexpr std::string_view kProgressSeal = "#crc32 ";
 
 std::string sealed_progress(std::string_view text) {

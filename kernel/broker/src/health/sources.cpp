@@ -84,8 +84,8 @@ void find_damage(const Log& log, std::vector<Finding>& out) {
          fmt::format("{:.0f} stored messages have the same queue offset as another message, and "
                      "are in no queue",
                      count),
-         "upgrade all members; if it lasts, run tenon store resend --misplaced on the store, which "
-         "delivers them; this finding stays until they expire"});
+         "if it lasts, run tenon store resend --misplaced on the store, which delivers them; "
+         "this finding stays until they expire"});
   }
 }
 

@@ -1,5 +1,5 @@
-// A guarded attribute may keep messages longer than the log does. A node that lacks its plug-in, or
-// is of an earlier release, cannot tell, and so is doubtful while the attribute is in force.
+// A guarded attribute may keep messages longer than the log does. A node that lacks its plug-in
+// cannot tell, and so is doubtful while the attribute is in force.
 #pragma once
 
 #include "health/findings.h"

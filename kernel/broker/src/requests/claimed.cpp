@@ -146,7 +146,7 @@ Reply cancel_claimed(const ClaimDeps& s, const Request& request) {
   return {};
 }
 
-/// Not code 3: tools take that for an older broker, and go on without the report.
+/// Not code 3: tools take that for RocketMQ, and go on without the report.
 Reply reports_left_out(const Request& /*request*/) {
   return Reply::error(proto::ResponseCode::kSystemError,
                       fmt::format("this needs the feature {}; take it out of without in [plugins]",

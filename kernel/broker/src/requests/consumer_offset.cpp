@@ -96,9 +96,6 @@ Result<Reply> query(const ConsumerOffsetDeps& s, const Request& request) {
   const bool known = topic_exists(s, q.topic) && q.group.size() <= limit::kGroupBytes;
   if (request.command.field(kOfReplicaField)) {
     reply.field(kEraField, s.offsets.era(q));
-    if (const auto age_ms = s.offsets.era_age_ms(q)) {
-      reply.field(kResetAgeField, *age_ms);
-    }
     if (const auto seen = request.command.field_long(kSeenField);
         seen && known && !s.log.is_replica()) {
       position.passed(std::min(*seen, position.stamp().seen));

@@ -119,7 +119,7 @@ std::uint32_t entry_bytes(const proto::BatchEntry& entry) noexcept {
                                     entry.properties.size());
 }
 
-/// Features, storages, consumers and members of earlier releases may go by an entry's stated size.
+/// Features, storages and consumers may go by an entry's stated size.
 std::span<const std::byte> with_true_sizes(std::span<const std::byte> body, Arena& arena) {
   std::byte* const copy = arena.take(body.size());
   std::memcpy(copy, body.data(), body.size());

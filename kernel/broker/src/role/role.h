@@ -17,12 +17,10 @@
 namespace tenon::broker {
 
 /// Header fields: of the requests with which a replica passes on a commit of an offset, and of the
-/// response to their query. Era and seen are those of PositionCheck::Stamp; replicas up to release
-/// 1.2.0 go by the age.
+/// response to their query. Era and seen are those of PositionCheck::Stamp.
 inline constexpr std::string_view kOfReplicaField = "ofReplica";
 inline constexpr std::string_view kEraField = "offsetEra";
 inline constexpr std::string_view kSeenField = "breakSeen";
-inline constexpr std::string_view kResetAgeField = "resetAgeMs";
 
 /// Thread: any, unless a function says more.
 class Role {

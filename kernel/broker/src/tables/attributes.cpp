@@ -23,7 +23,7 @@ using Attributes = std::map<std::string, std::string, std::less<>>;
 using JsonMembers = std::map<std::string, std::string>;
 
 constexpr const char* kAttributesMember = "attributes";
-/// Earlier releases keep this member as it is, and RocketMQ drops it.
+/// RocketMQ drops this member.
 constexpr const char* kInForceMember = "attributesInForce";
 
 template <class Config>

@@ -392,14 +392,9 @@ std::int64_t Offsets::era(const GroupQueue& queue) const {
   return reset > 0 ? reset : std::max<std::int64_t>(note(Note::kDeleted, {queue.group}), 0);
 }
 
-std::optional<std::int64_t> Offsets::era_age_ms(const GroupQueue& queue) const {
-  const std::int64_t begun = era(queue);
-  return begun == 0 ? std::nullopt
-                    : std::optional(std::max<std::int64_t>(clock_.wall_ms() - begun, 0));
-}
-
 bool Offsets::was_removed(std::string_view group) const {
-  return era_age_ms({group}).value_or(kRemovedGroupMs) < kRemovedGroupMs;
+  const std::int64_t begun_ms = era({group});
+  return begun_ms != 0 && clock_.wall_ms() - begun_ms < kRemovedGroupMs;
 }
 
 std::int64_t Offsets::note(Note kind, const GroupQueue& of) const {

@@ -31,8 +31,8 @@ namespace tenon::broker {
 using proto::split_offset_key;
 
 /// What orders offsets against deletions, resets and lost messages. A note is an entry of the table
-/// with the key "#kind topic group", so it is stored and replicated with the offsets. RocketMQ and
-/// earlier releases keep a key without '@', and do not use it. The names are stored.
+/// with the key "#kind topic group", so it is stored and replicated with the offsets. RocketMQ
+/// keeps a key without '@', and does not use it. The names are stored.
 enum class Note : std::uint8_t {
   kSince,    ///< of the store: the log position from which notes have been kept
   kCuts,     ///< of the store, numbered: log positions behind which messages may have been lost
@@ -82,8 +82,6 @@ class Offsets {
   void note_reset(const GroupQueue& queue);
   /// Changes with each reset of the offset and each deletion of the group; 0 before the first.
   std::int64_t era(const GroupQueue& queue) const;
-  /// Since the era began, by the wall clock. @return nothing in era 0
-  std::optional<std::int64_t> era_age_ms(const GroupQueue& queue) const;
   /// Whether remove_group() was called for it within the last day.
   bool was_removed(std::string_view group) const;
 

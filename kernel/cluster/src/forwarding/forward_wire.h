@@ -11,7 +11,7 @@
 //   close       "true": the connection is gone
 //   body        the client's frames with their own signatures
 // Response 0 means that all of them are being carried out; any other, that none is. To its own group, a
-// node that is not the master responds 14 and passes nothing on. Older brokers respond 3.
+// node that is not the master responds 14 and passes nothing on. RocketMQ responds 3.
 //
 // kDeliver: one-way from the master, after the response to the envelope.
 //   channel     as above

@@ -86,8 +86,8 @@ void MasterLink::note(Outcome outcome, const std::string& reason) {
     return;
   } else if (outcome == Outcome::kRejected) {
     log_warn("broker",
-             "a master takes no forwarded requests, so they fail at this node; it needs this "
-             "version, and [peer] an account of its administrators master={} reason=\"{}\"",
+             "a master takes no forwarded requests, so they fail at this node; it must be a "
+             "Tenon broker, and [peer] an account of its administrators master={} reason=\"{}\"",
              address_,
              reason);
   } else {
@@ -110,7 +110,7 @@ void MasterLink::on_commands(const net::ConnectionPtr&,
 
 void MasterLink::on_close(const net::ConnectionPtr&, net::CloseReason) {
   thread_.post([this] {
-    last_ = Outcome::kNotNow;  // the master may come back as another release
+    last_ = Outcome::kNotNow;  // the master may come back with other accounts
     events_.lost();
   });
 }

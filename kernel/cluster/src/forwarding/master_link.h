@@ -22,7 +22,7 @@ class MasterLink final : private net::ConnectionHandler {
   enum class Outcome : std::uint8_t {
     kTaken,
     kNotNow,    ///< The envelope was never written, or that node is not the master.
-    kRejected,  ///< That node takes no envelopes, because of its release or its access control.
+    kRejected,  ///< That node takes no envelopes, being RocketMQ or for its access control.
     kUnknown,
   };
   struct Events {

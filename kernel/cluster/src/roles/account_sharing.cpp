@@ -1,7 +1,5 @@
 #include "roles/account_sharing.h"
 
-#include "roles/routed_members.h"
-
 #include "tenon/base/log.h"
 #include "tenon/host/interceptors.h"
 
@@ -57,31 +55,6 @@ Result<> AccountSharing::offered(std::string_view offer) {
   TENON_TRY(metadata_.accounts().accept(offer));
   const auto version = metadata_.accounts().publish();
   return version ? spread(*version) : Error{Errc::kNotLeader, "it is no longer the master"};
-}
-
-std::string AccountSharing::member_without_users() const {
-  constexpr std::chrono::milliseconds kProbeTimeout{2'000};
-  if (!node_.started()) {
-    return {};
-  }
-  const auto ask = [&](const std::string& address, std::int32_t code) {
-    return node_.rpc().call_blocking(address, {.code = code}, kProbeTimeout);
-  };
-  MemberIds members = routed_members(d_.config, node_.rpc(), kProbeTimeout);
-  members.emplace(node_.master_address(), 0);
-  members.erase("");
-  members.erase(node_.address());
-  for (const auto& [member, id] : members) {
-    constexpr std::int32_t kUnknown = proto::ResponseCode::kRequestCodeNotSupported;
-    if (const auto users = ask(member, proto::RequestCode::kAuthGetUser);
-        users && users.value().code == kUnknown) {
-      const auto accounts = ask(member, proto::RequestCode::kGetBrokerClusterAclInfo);
-      if (!accounts || accounts.value().code != kUnknown) {
-        return member;
-      }
-    }
-  }
-  return {};
 }
 
 Result<> AccountSharing::spread(Accounts::Version version) {

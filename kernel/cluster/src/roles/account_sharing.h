@@ -31,9 +31,6 @@ class AccountSharing {
   void watch();
   /// Works like changed() for a change that a replica passes on, with the verb kOfferAccounts.
   Result<> offered(std::string_view offer);
-  /// Returns the address of a member that has access control, but lacks the codes 3001 to 3010. The
-  /// result is empty if all registered members that respond have them.
-  std::string member_without_users() const;
 
  private:
   Result<> spread(Accounts::Version version);

@@ -5,7 +5,6 @@
 #include "tenon/base/check.h"
 #include "tenon/base/log.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -13,7 +12,7 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::chrono::milliseconds kOffsetsPeriod{200};
-/// The same progress is sent again, or the locks that a follower of release 1.0.1 knows would lapse.
+/// The same progress is sent again, for a follower that has missed it.
 constexpr std::chrono::milliseconds kProgressRepeat{10'000};
 constexpr std::chrono::milliseconds kProgressPeriod{1'000};
 /// Pushing progress takes at most this part of the time, however many offsets there are.
@@ -24,13 +23,6 @@ constexpr int kProgressShare = 10;
 constexpr std::chrono::milliseconds kElectedRegistrationPeriod{2'000};
 /// A doubtful winner gives the plug-in this long to hand over, before its features touch anything.
 constexpr std::chrono::seconds kFitterMemberWait{5};
-
-/// A follower of release 1.0.1 skips the offsets in the log. It is the only kind of peer that says
-/// nothing of its access control. An absent follower gets everything when it connects.
-bool skips_logged_offsets(const PeerState& peer) {
-  return peer.streams() &&
-         (peer.flags & (TENON_PEER_ACCESS_CONTROL | TENON_PEER_NO_ACCESS_CONTROL)) == 0;
-}
 
 }  // namespace
 
@@ -141,8 +133,7 @@ void Election::push_progress() {
     next_push_ = began + kProgressPeriod;
   }
   SectionWriter sections;
-  metadata_.export_progress(sections,
-                            std::ranges::any_of(node_.replication().peers(), skips_logged_offsets));
+  metadata_.export_unlogged_progress(sections);
   if (std::string progress = sections.take();
       progress != pushed_progress_ || began > pushed_at_ + kProgressRepeat) {
     pushed_at_ = began;

@@ -102,7 +102,7 @@ Fitness judge(const OwnState& own, std::span<const Member> others) {
   if (has_odd_queues(own, others)) {
     add(Doubt::kContent,
         "its queues differ from those of the other members",
-        "upgrade all members; if it lasts, let another member lead, and move this store aside");
+        "if it lasts, let another member lead, and move this store aside");
   }
   for (const auto& [address, id] : own.heads) {
     add(Doubt::kHead,

@@ -116,11 +116,8 @@ void FitnessCheck::name_members(MemberIds named, bool with_routes) {
 
 bool FitnessCheck::is_member(const Member& member) const {
   const MemberState& said = member.said;
-  return member.came_ms == 0 ||
-         (said.name == d_.config.name && !said.outsider && !said.plugin.empty() &&
-          said.elects.value_or(said.plugin == node_.replication().id()
-                                   ? node_.elects()
-                                   : said.plugin.ends_with(".raft")) == node_.elects());
+  return member.came_ms == 0 || (said.name == d_.config.name && !said.outsider &&
+                                 !said.plugin.empty() && said.elects == node_.elects());
 }
 
 /// A member is known by its id. An address is a former one if it is silent while that id is elsewhere.
@@ -203,7 +200,7 @@ void FitnessCheck::note_members(const std::vector<Member>& all) {
   const std::uint64_t below = own_.vanished_below;
   const auto master = std::ranges::find(all, node_.master_address(), &Member::address);
   const bool master_lacks_it = master != all.end() && master->responds && master->said.master &&
-                               master->said.elects.has_value() && master->said.rank == 0 &&
+                               !master->said.plugin.empty() && master->said.rank == 0 &&
                                master->said.log_min >= below;
   for (const Member& member : all) {
     if (member.responds || has_moved(member, all)) {

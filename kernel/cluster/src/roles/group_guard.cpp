@@ -19,24 +19,24 @@ namespace {
 
 constexpr std::size_t kGuardPollsMax = 64;
 constexpr std::chrono::seconds kPollRemembered{30};
-/// A replica of release 1.0.1 speaks only in its polls, which may begin later than its stream.
+/// A replica's polls may begin later than its stream.
 constexpr std::chrono::seconds kNotPollingAfter{10};
 
 }  // namespace
 
 Result<> GroupGuard::note_poll(const std::string& address,
                                const std::string& ip,
-                               std::optional<bool> access_control,
+                               bool access_control,
                                std::string_view capabilities) {
   review_needs();
   const std::scoped_lock lock(mutex_);
   if (polls_.size() < kGuardPollsMax || polls_.contains(address)) {
     polls_[address] = {ip, access_control, Steady::now(), std::string(capabilities)};
   }
-  if (node_.deps().config.peer.require_access_control && access_control != true) {
+  if (node_.deps().config.peer.require_access_control && !access_control) {
     return Error{Errc::kDenied, "the replica has no access control, and the master requires it"};
   }
-  // Every release refuses to promote a replica that has not got the tables.
+  // A replica that has not got the tables refuses to be promoted.
   const std::string lack = lack_of("the replica " + address, capabilities);
   return lack.empty() ? Result<>(ok()) : Error{Errc::kDenied, lack + "; upgrade it"};
 }
@@ -77,15 +77,13 @@ std::shared_ptr<const void> GroupGuard::expect_needs(std::set<std::string> names
 }
 
 void GroupGuard::tell_needs() {
-  if (node_.replication().takes_capabilities()) {
-    proto::KvTable all;
-    std::istringstream names(own_capabilities());
-    for (std::string name; names >> name;) {
-      all[name] = needs_.contains(name) ? "needed" : "";
-    }
-    // The plug-in may not know the verb.
-    (void)node_.replication().command(kCapabilitiesVerb, all).has_value();
+  proto::KvTable all;
+  std::istringstream names(own_capabilities());
+  for (std::string name; names >> name;) {
+    all[name] = needs_.contains(name) ? "needed" : "";
   }
+  // The plug-in may not know the verb.
+  (void)node_.replication().command(kCapabilitiesVerb, all).has_value();
 }
 
 std::string GroupGuard::lack_of(const std::string& who, std::string_view capabilities) const {
@@ -138,8 +136,8 @@ std::vector<std::string> GroupGuard::open_nodes() const {
   if (node_.current().master) {
     const std::scoped_lock lock(mutex_);
     for (const auto& [address, poll] : polls_) {
-      others_have_it = others_have_it || poll.access_control == true;
-      if (poll.access_control == false) {
+      others_have_it = others_have_it || poll.access_control;
+      if (!poll.access_control) {
         open.push_back(address);
         named_ips.insert(poll.ip);
       }

@@ -27,11 +27,11 @@ class GroupGuard {
       : node_(node) {}
 
   /// A replica has polled this master from `ip`.
-  /// @param access_control  whether the replica has it, if that is known
+  /// @param access_control  whether the replica has it
   /// @return kDenied if the replica must get no data
   Result<> note_poll(const std::string& address,
                      const std::string& ip,
-                     std::optional<bool> access_control,
+                     bool access_control,
                      std::string_view capabilities);
   const std::string& own_capabilities() const;
   /// Reads the needed capabilities from changed tables. The first call precedes the replication's
@@ -53,7 +53,7 @@ class GroupGuard {
   using Steady = std::chrono::steady_clock;
   struct Poll {
     std::string ip{};
-    std::optional<bool> access_control{};
+    bool access_control = false;
     Steady::time_point at{};
     std::string capabilities{};
   };

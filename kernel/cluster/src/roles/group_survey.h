@@ -1,5 +1,5 @@
 // A survey asks the other brokers of the group what retention and features must know of them. It is
-// all in the runtime table, which every release and RocketMQ serve.
+// all in the runtime table, which RocketMQ serves too.
 #pragma once
 
 #include "feature/capabilities.h"

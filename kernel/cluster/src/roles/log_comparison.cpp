@@ -518,7 +518,7 @@ Result<proto::Command> LogComparison::ask(Session& s,
   if (is_denial(response)) {
     return Error{Errc::kDenied, response.remark};
   }
-  // Releases up to 1.2.0 miss the fields of a request for bytes.
+  // RocketMQ lacks the code, and a standalone broker takes it for a request for bytes.
   if (response.code == Code::kRequestCodeNotSupported || response.code == Code::kSystemError) {
     return Error{Errc::kUnsupported, response.remark};
   }

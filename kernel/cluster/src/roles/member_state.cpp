@@ -65,7 +65,7 @@ Result<MemberState> decode_member_state(std::string_view json) {
     }
   }
   const proto::JsonNode fitness = root["fitness"];
-  m.elects = fitness["elects"].boolean();
+  m.elects = fitness["elects"].boolean().value_or(false);
   m.outsider = fitness["outsider"].boolean().value_or(false);
   m.rank = stated<int>(fitness["rank"], kStatedRankMax).value_or(0);
   m.short_of_room = fitness["short_of_room"].boolean().value_or(false);

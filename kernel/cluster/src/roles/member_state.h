@@ -33,8 +33,7 @@ struct MemberState {
   std::map<std::string, std::string, std::less<>> settings{};  ///< All members should share these.
   MemberIds replicas{};  ///< A master lists the replicas that are not gone.
 
-  // Releases up to 1.3.0 tell none of the following.
-  std::optional<bool> elects{};
+  bool elects = false;
   bool outsider = false;
   int rank = 0;                                   ///< See Fitness::rank().
   bool short_of_room = false;                     ///< It is about to delete unexpired segments.

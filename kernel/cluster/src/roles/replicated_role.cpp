@@ -107,7 +107,7 @@ void ReplicatedRole::note_local_commit(const GroupQueue& queue, std::int64_t off
                                   .queue_id = queue.queue_id,
                                   .offset = offset,
                                   .stamp = PositionCheck(d.log, d.offsets, queue).stamp(),
-                                  .taken_ns = d.clock.mono_ns()});
+                                  .of_this_process = true});
 }
 
 bool ReplicatedRole::knows_offsets() const {
@@ -173,10 +173,6 @@ Result<> ReplicatedRole::await_tables(Tenure tenure) {
 Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const proto::KvTable& args) {
   if (!node_.started()) {
     return Error{Errc::kNotReady, "the broker is starting or stopping"};
-  }
-  if (verb == Metadata::kRepeatState && metadata_.ordered()) {
-    TENON_TRY(metadata_.repeat_state());
-    return proto::KvTable{};
   }
   if (verb == Metadata::kEarlierDeletions && metadata_.ordered()) {
     std::vector<Deletion> earlier;

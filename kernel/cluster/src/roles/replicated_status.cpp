@@ -128,9 +128,6 @@ void ReplicatedStatus::write_details(proto::JsonWriter& details) const {
   if (const std::string why = node_.comparison().why_withheld(); !why.empty()) {
     details.member("not_served", why);
   }
-  if (metadata_.lacks_state()) {
-    details.member("offsets", "beside the log, until the leader has sent the group's state");
-  }
   if (const std::string why = metadata_.why_not_recorded(); !why.empty()) {
     details.member("deletions_not_in_log", why);
   }

@@ -140,12 +140,9 @@ Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint6
   }
   const auto news = s.metadata.feed().respond({.address = c.field("brokerAddr").value_or(""),
                                                .tables_version = c.field("tables").value_or(""),
-                                               .token = c.field("progress").value_or(""),
-                                               .reads_changes = c.field_int("changes") >= 1},
+                                               .token = c.field("progress").value_or("")},
                                               now);
-  if (const auto known = c.field("lmqs")) {
-    reply.field("lmqs", s.metadata.export_lmq_deletions(now, *known));
-  }
+  reply.field("lmqs", s.metadata.export_lmq_deletions(now, c.field("lmqs").value_or("")));
   if (const auto from = c.field_long("seedsFrom")) {
     s.metadata.export_seeds(now, static_cast<std::uint64_t>(*from));
   }
@@ -159,15 +156,6 @@ Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint6
   return reply;
 }
 
-/// A replica of release 1.0.1 shows its access control only by asking for the accounts.
-std::optional<bool> access_control_of_replica(const MemberDeps& s, const proto::CommandView& c) {
-  if (const auto said = c.field("accessControl")) {
-    return *said == "true";
-  }
-  const bool asks = c.field("accounts").has_value();
-  return asks || s.metadata.accounts().used() ? std::optional(asks) : std::nullopt;
-}
-
 Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) {
   const proto::CommandView& c = request.command;
   TENON_TRY(need_same_group(s, c));
@@ -177,10 +165,14 @@ Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) 
   if (id <= 0 || address.size() > kPeerAddressMaxBytes) {
     return Error{Errc::kInvalid, "a replica needs an id above 0 and an address"};
   }
+  if (!c.field("changes")) {  // it would skip the sections with changes, and keep outdated metadata
+    return Error{Errc::kIncompatible,
+                 "the replica's release is too old, and it gets no metadata; upgrade it"};
+  }
   const std::string from = proto::to_string(request.connection->peer());
   TENON_TRY(s.role.guard().note_poll(std::string(address),
                                      unbracketed(from.substr(0, from.rfind(':'))),
-                                     access_control_of_replica(s, c),
+                                     c.field("accessControl") == "true",
                                      c.field("capabilities").value_or("")));
   TENON_TRY(const auto own_epoch,
             s.role.failover().replica_polled(std::string(address), id, epoch));
@@ -191,15 +183,11 @@ Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) 
   if (const auto version = c.field("accounts")) {
     s.metadata.accounts().note_replica(std::string(address), id, *version);
   }
-  if (c.field("lmqs")) {
-    // The first releases lack this field, and their tables are read only at a start.
-    TENON_TRY(
-        const bool compared,
-        s.metadata.later_tables().before_copy(
-            s.role.node().rpc(), std::string(address), c.field("tables").value_or("").empty()));
-    if (compared) {
-      s.role.guard().review_needs();
-    }
+  TENON_TRY(const bool compared,
+            s.metadata.later_tables().before_copy(
+                s.role.node().rpc(), std::string(address), c.field("tables").value_or("").empty()));
+  if (compared) {
+    s.role.guard().review_needs();
   }
   return own_epoch;
 }
@@ -242,17 +230,6 @@ Result<Reply> change_accounts(const MemberDeps& s, const Request& request, const
                  "the master's accounts changed at the same time; repeat the change"};
   }
   return reply;
-}
-
-/// A broker of a release without ACL 2.0 could not read the result, and would stop serving.
-Result<Reply> change_users(const MemberDeps& s, const Request& request, const Handler& change) {
-  if (const std::string older = s.role.accounts().member_without_users(); !older.empty()) {
-    return Reply::error(
-        proto::ResponseCode::kNoPermission,
-        fmt::format("nothing is changed: {} runs a release without ACL 2.0; upgrade it first",
-                    older));
-  }
-  return change_accounts(s, request, change);
 }
 
 /// Trap: a Java master takes no forwarded request, and after an error here its tools would not get to it.
@@ -329,11 +306,8 @@ void wrap_broker_handlers(Handlers& table, const MemberDeps& s) {
                 {RequestCode::kUpdateAndCreateAclConfig,
                  RequestCode::kDeleteAclConfig,
                  RequestCode::kUpdateGlobalWhiteAddrsConfig,
-                 RequestCode::kAuthDeleteUser});
-  wrap_handlers(table,
-                s,
-                change_users,
-                {RequestCode::kAuthCreateUser,
+                 RequestCode::kAuthCreateUser,
+                 RequestCode::kAuthDeleteUser,
                  RequestCode::kAuthUpdateUser,
                  RequestCode::kAuthCreateAcl,
                  RequestCode::kAuthUpdateAcl,

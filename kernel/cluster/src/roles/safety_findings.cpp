@@ -40,8 +40,7 @@ void look_at_own_log(const Mastership& node, bool is_odd, std::vector<Finding>& 
         {Severity::kCritical,
          "queues_differ",
          queue + " has other messages here than on the master, although the logs are equal",
-         "upgrade all members; if it lasts, move this replica's store aside, keep it, and start "
-         "with an empty one",
+         "if it lasts, move this replica's store aside, keep it, and start with an empty one",
          kOtherReplicasGrace});
   }
 }

@@ -114,7 +114,6 @@ Result<> GroupState::apply(const Section& section) {
     case SectionKind::kHeldLocks:
     case SectionKind::kDropped:
     case SectionKind::kSeed:
-    case SectionKind::kRepeatsState:
     case SectionKind::kRecorded:
     case SectionKind::kChangedTopics:
     case SectionKind::kChangedGroups:

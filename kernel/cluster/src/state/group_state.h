@@ -23,9 +23,8 @@ struct GroupState {
   /// The outer key is the consumer group.
   std::map<std::string, std::map<proto::MessageQueue, std::string>> lock_owners{};
   std::string accounts{};  ///< This is the body of a section kAccounts, or empty.
-  /// The state is not founded in a new group, and under a leader of release 1.0.1, which sends
-  /// offsets beside the log. Only topics and groups are known then, and the next leader proposes the
-  /// whole state.
+  /// The state is not founded in a new group, and in a store whose log has had no offsets so far. Only
+  /// topics and groups are known then, and the next leader proposes the whole state.
   bool founded = false;
 
   /// Skips sections that are no part of the state. @return kCorrupt

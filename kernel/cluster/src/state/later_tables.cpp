@@ -70,7 +70,7 @@ bool take_later(Table& own, TableVersions& ours, Table& other, const Fits& fits)
   const bool fills_gap = gap && !theirs.gap() && other.version.counter >= gap->counter;
   bool closes_gap = fills_gap;
   bool changed = begin_versions(own, ours);
-  // An earlier release has only its counter, which includes what it has created as a replica.
+  // A table without versions has only its counter, which includes what was created on a replica.
   for (const auto& entry : entries_of(other)) {
     if (!theirs.kept() && (fills_gap || other.version.counter > own.version.counter)) {
       theirs.set({entry.first, 1});
@@ -115,9 +115,6 @@ Result<std::string> ask_for_table(PeerClient& rpc, const std::string& address, s
   proto::Command request{.code = proto::RequestCode::kReplicationCommand};
   request.set("verb", LaterTables::kVerb).set("code", code);
   TENON_TRY(auto response, rpc.call_blocking(address, std::move(request), kStoredTableTimeout));
-  if (response.code == proto::ResponseCode::kSystemError) {  // releases up to 1.3.0 lack the verb
-    TENON_TRY(response, rpc.call_blocking(address, {.code = code}, kStoredTableTimeout));
-  }
   if (response.code != proto::ResponseCode::kSuccess) {
     return Error{Errc::kNotReady, response.remark};
   }

@@ -29,7 +29,7 @@ class LocalCommits {
     std::int32_t queue_id = 0;
     std::int64_t offset = 0;
     PositionCheck::Stamp stamp{};
-    std::uint64_t taken_ns = 0;  ///< The time is 0 after a restart.
+    bool of_this_process = false;
 
     GroupQueue queue() const noexcept { return {group, topic, queue_id}; }
   };

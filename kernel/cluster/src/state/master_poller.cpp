@@ -128,11 +128,6 @@ void MasterPoller::run() {
 Result<> MasterPoller::round(Session& session, bool hurry) {
   if (metadata_.ordered()) {
     TENON_TRY(return_commits(session));
-    if (metadata_.lacks_state() && !session.asked_for_state) {
-      proto::Command request{.code = proto::RequestCode::kReplicationCommand};
-      TENON_TRY(body_of(session, std::move(request.set("verb", Metadata::kRepeatState))));
-      session.asked_for_state = true;
-    }
     return session.told_deletions ? ok() : tell_deletions(session);
   }
   const std::uint64_t phys = d_.log.log_bounds().frame_end;
@@ -263,11 +258,10 @@ Result<> MasterPoller::return_commit(const Session& session, const LocalCommits:
     return rejection(request.code, theirs);
   }
   std::int64_t offset = theirs.field_long("offset").value_or(-1);
-  // Java and releases up to 1.2.0 do not judge a stamp. They get only what this process has taken.
-  const bool fresh = commit.taken_ns != 0 &&
-                     std::cmp_greater(theirs.field_long(kResetAgeField).value_or(INT64_MAX),
-                                      (d_.clock.mono_ns() - commit.taken_ns) / 1'000'000);
-  if (offset < commit.offset && (theirs.field(kEraField) || fresh)) {
+  // Java does not judge a stamp. It gets only what this process has taken.
+  const bool is_passed_on =
+      session.java ? commit.of_this_process : theirs.field(kEraField).has_value();
+  if (offset < commit.offset && is_passed_on) {
     request.code = proto::RequestCode::kUpdateConsumerOffset;
     request.set(kEraField, commit.stamp.era).set(kSeenField, commit.stamp.seen);
     TENON_TRY(const auto done, call(session, request.set("commitOffset", commit.offset)));

@@ -68,7 +68,6 @@ class MasterPoller {
     std::string token{};
     std::string lmqs_version = "none";
     std::uint64_t seeded_from = 0;
-    bool asked_for_state = false;
     bool told_deletions = false;
   };
 

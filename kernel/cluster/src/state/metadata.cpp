@@ -135,17 +135,18 @@ void Metadata::export_seeds(SectionWriter& out, std::uint64_t phys) const {
   });
 }
 
-void Metadata::export_progress(SectionWriter& out, bool with_logged) const {
-  if (with_logged || !founded_ || steady_ms(d_.clock) < state_wanted_until_ms_) {
-    out.add(SectionKind::kOffsets, d_.offsets.json(false));
-    for (const proto::LockRequest& held : d_.locks.held(steady_ms(d_.clock))) {
-      out.add(SectionKind::kHeldLocks, proto::encode(held));
-    }
+void Metadata::export_progress(SectionWriter& out) const {
+  out.add(SectionKind::kOffsets, d_.offsets.json(false));
+  for (const proto::LockRequest& held : d_.locks.held(steady_ms(d_.clock))) {
+    out.add(SectionKind::kHeldLocks, proto::encode(held));
   }
+  export_unlogged_progress(out);
+}
+
+void Metadata::export_unlogged_progress(SectionWriter& out) const {
   out.add(SectionKind::kServices, d_.features.progress());
   if (ordered()) {  // a follower that starts cannot tell from its log that it has the latest
     accounts_.export_to(out);
-    out.add(SectionKind::kRepeatsState, "");
   }
 }
 

@@ -82,8 +82,9 @@ class Metadata final : public Deletions {
   /// @param known  what the last call for this replica has returned, if there was one
   std::string export_lmq_deletions(SectionWriter& out, std::string_view known);
   void export_seeds(SectionWriter& out, std::uint64_t phys) const;
-  /// @param with_logged  false: without offsets and locks, if the followers have them from the log
-  void export_progress(SectionWriter& out, bool with_logged = true) const;
+  void export_progress(SectionWriter& out) const;
+  /// Leaves out offsets and locks, which followers have from the log.
+  void export_unlogged_progress(SectionWriter& out) const;
   void export_snapshot(SectionWriter& out, std::uint64_t phys);
   /// The version differs whenever a table does. Thread: any.
   std::string tables_version() const {
@@ -111,13 +112,8 @@ class Metadata final : public Deletions {
   Result<> begin_term();         ///< Call it before the gate opens.
   void propose_initial_state();  ///< Call it with the gate open, before clients are let in.
   void end_term();
-  /// A follower that was upgraded has passed over the founding while it ran the earlier release. It
-  /// sends the verb kRepeatState to the leader.
-  static constexpr std::string_view kRepeatState = "repeat-state";
-  bool lacks_state() const noexcept { return lacks_state_.load(); }
-  Result<> repeat_state();
-  /// A follower may know of deletions from before the founding, or from a time as leader of an earlier
-  /// release. It sends them with this verb, each as a field: kEarlierField and the name, the position.
+  /// A follower's store may know of deletions that have no record in the log. It sends them with this
+  /// verb, each as a field: kEarlierField and the name, the position.
   static constexpr std::string_view kEarlierDeletions = "earlier-deletions";
   static constexpr std::string_view kEarlierField = "at.";
   /// @return nothing until the group writes deletion records
@@ -186,12 +182,7 @@ class Metadata final : public Deletions {
   GroupState state_{};
   enum class Source : std::uint8_t { kNone, kFiles, kGroup, kAwaited };
   Source source_ TENON_GUARDED_BY(state_mutex_) = Source::kNone;  ///< state_ has come from here.
-  std::atomic<bool> lacks_state_{false};
   std::atomic<bool> has_offsets_{false};
-  std::atomic<bool> founded_{false};  ///< A leader reads state_.founded here without the lock.
-  /// A follower has asked for the state in vain. It asks again before this steady time, unless it has
-  /// got it.
-  std::atomic<std::int64_t> state_wanted_until_ms_{0};
   Result<> files_ = ok();
   bool used_backup_ = false;  ///< The topics or the groups were read from a backup.
 

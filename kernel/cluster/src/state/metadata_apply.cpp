@@ -157,12 +157,7 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
     case SectionKind::kDropOffsets:
       d_.offsets.drop(body);
       return ok();
-    case SectionKind::kRepeatsState:
-      lacks_state_ = !state_.founded;
-      return ok();
     case SectionKind::kFounded:
-      lacks_state_ = false;
-      return ok();
     case SectionKind::kWholeState:
     case SectionKind::kRecorded:
     case SectionKind::kChangedTopics:
@@ -233,7 +228,6 @@ Result<> Metadata::apply_change(std::string_view change, std::uint64_t phys, ten
                             section.kind == SectionKind::kDeleteGroup ||
                             section.kind == SectionKind::kDeleteGroupOffsets;
       TENON_TRY(state_.apply(section));
-      founded_ = state_.founded;
       if (section.kind == SectionKind::kDeleteTopic && is_light_name(section.body) &&
           d_.topics.find(section.body) == nullptr) {
         lmqs.push_back({host::abi_str(section.body), phys, TENON_OK, 0});
@@ -251,7 +245,7 @@ Result<> Metadata::apply_change(std::string_view change, std::uint64_t phys, ten
   return ok();
 }
 
-/// Once the log has offsets and locks, those in the progress are only for followers of release 1.0.1.
+/// Offsets and locks in the progress count only until this node has them from the log.
 Result<> Metadata::adopt_progress(std::string_view sections) {
   TENON_TRY(const auto parts, read_sections(sections));
   const std::scoped_lock lock(state_mutex_);

@@ -134,7 +134,6 @@ Result<> Metadata::begin_term() {
   TENON_CHECK(ordered(), "without ordered changes the state is empty, and would wipe the metadata");
   const std::scoped_lock lock(state_mutex_);
   TENON_TRY(follow_state());
-  founded_ = state_.founded;
   d_.offsets.track_changes(true);
   return ok();
 }
@@ -172,21 +171,6 @@ void Metadata::propose_initial_state() {
     accounts_.export_to(whole);
     proposals_.propose_ahead(whole.add(SectionKind::kFounded, "").take());
   }
-}
-
-Result<> Metadata::repeat_state() {
-  constexpr std::int64_t kAskedAgainMs = 10'000;
-  const Tenure tenure = d_.log.tenure();
-  state_wanted_until_ms_ = steady_ms(d_.clock) + kAskedAgainMs;
-  TENON_TRY(proposals_.propose_and_wait({}, tenure));
-  const std::scoped_lock lock(state_mutex_);
-  SectionWriter whole;
-  state_.export_to(whole);
-  if (!state_.founded || !proposals_.propose_if_idle(whole.take(), tenure)) {
-    return Error{Errc::kBusy, "other changes are under way"};
-  }
-  state_wanted_until_ms_ = 0;
-  return ok();
 }
 
 void Metadata::end_term() {

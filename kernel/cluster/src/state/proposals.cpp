@@ -50,32 +50,16 @@ std::uint64_t Proposals::deadline() const {
 
 tenon_token Proposals::enqueue(std::string_view change, Tenure tenure) {
   const std::scoped_lock lock(mutex_);
-  const tenon_status status = enqueue_locked(change, tenure);
+  if (!connected() || !log_.writable() || log_.tenure() != tenure) {
+    return 0;
+  }
+  const tenon_status status = propose_(change, last_token_ + 1);
   if (status < 0 && status != TENON_NOT_LEADER) {
     log_.fail(fmt::format("the replication rejects a metadata change of {} bytes ({})",
                           change.size(),
                           to_string(static_cast<Errc>(status))));
   }
-  return status < 0 ? 0 : last_token_;
-}
-
-bool Proposals::propose_if_idle(std::string_view change, Tenure tenure) {
-  const std::scoped_lock lock(mutex_);
-  return committed_ == last_token_ && enqueue_locked(change, tenure) >= 0;
-}
-
-void Proposals::committed(tenon_token token) {
-  committed_ = token;
-  waiters_.moved(token);
-}
-
-tenon_status Proposals::enqueue_locked(std::string_view change, Tenure tenure) {
-  if (!connected() || !log_.writable() || log_.tenure() != tenure) {
-    return TENON_NOT_LEADER;
-  }
-  const tenon_status status = propose_(change, last_token_ + 1);
-  last_token_ += status < 0 ? 0U : 1U;
-  return status;
+  return status < 0 ? 0 : ++last_token_;
 }
 
 void Proposals::watch(tenon_token token,

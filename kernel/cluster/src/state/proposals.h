@@ -45,9 +45,6 @@ class Proposals {
   /// replica's tables return to the committed state before it does.
   void propose_ahead(std::string_view change) { static_cast<void>(enqueue(change, log_.tenure())); }
   void propose(std::string_view change, Tenure tenure, Waiters::Done done);
-  /// Proposes only if all earlier changes are committed. The change must alter nothing, and may be
-  /// rejected.
-  [[nodiscard]] bool propose_if_idle(std::string_view change, Tenure tenure);
   /// @param kept  released when the outcome is known, also if that is after the return
   Result<> propose_and_wait(std::string_view change,
                             Tenure tenure,
@@ -60,15 +57,13 @@ class Proposals {
   void when_offsets_committed(Tenure tenure, Waiters::Done done);
   Result<> await_offsets(Tenure tenure);
 
-  void committed(tenon_token token);
+  void committed(tenon_token token) { waiters_.moved(token); }
   void gate_closed(Tenure next) { waiters_.begin(next); }
   void expire(std::uint64_t now_ns) { waiters_.expire(now_ns); }
 
  private:
   /// @return its token, or 0 if this broker does not lead in that tenure
   [[nodiscard]] tenon_token enqueue(std::string_view change, Tenure tenure);
-  [[nodiscard]] tenon_status enqueue_locked(std::string_view change, Tenure tenure)
-      TENON_REQUIRES(mutex_);
   void watch(tenon_token token, std::uint64_t deadline_ns, Tenure tenure, Waiters::Done done);
   std::uint64_t deadline() const;
   Result<> wait_for_commit(const std::function<void(Waiters::Done)>& begin) const;
@@ -87,7 +82,6 @@ class Proposals {
 
   Mutex mutex_;  ///< This mutex makes tokens rise in the order of the log.
   tenon_token last_token_ TENON_GUARDED_BY(mutex_) = 0;
-  std::atomic<tenon_token> committed_{0};
 };
 
 }  // namespace tenon::broker

@@ -59,8 +59,8 @@ ReplicaFeed::Response ReplicaFeed::respond(const Poll& poll, SectionWriter& now)
   const bool continues =
       std::exchange(sent.token, {}) == poll.token && poll.token.starts_with(series);
   Response response;
-  response.tables_version = add_tables(poll, sent, continues && poll.reads_changes, now);
-  response.progress = progress(poll, sent, continues);
+  response.tables_version = add_tables(poll, sent, continues, now);
+  response.progress = progress(sent, continues);
   response.token = sent.token = series + std::to_string(++responses_);
   return response;
 }
@@ -101,7 +101,7 @@ std::string ReplicaFeed::add_tables(const Poll& poll,
   return version;
 }
 
-std::string ReplicaFeed::progress(const Poll& poll, Sent& sent, bool continues) {
+std::string ReplicaFeed::progress(Sent& sent, bool continues) {
   const std::int64_t now_ms = steady_ms(d_.clock);
   const auto changes = metadata_.change_lists().take(&sent);
   const std::string old_services = std::exchange(sent.services, d_.features.progress());
@@ -112,7 +112,7 @@ std::string ReplicaFeed::progress(const Poll& poll, Sent& sent, bool continues) 
   }
   sent.repeat_ms = repeats ? now_ms + kLocksRepeatMs : sent.repeat_ms;
   SectionWriter out;
-  if (!continues || !changes || !poll.reads_changes) {
+  if (!continues || !changes) {
     metadata_.export_progress(out);
     return out.take();
   }

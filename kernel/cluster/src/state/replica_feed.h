@@ -23,7 +23,6 @@ class ReplicaFeed {
     std::string_view address{};
     std::string_view tables_version{};
     std::string_view token{};
-    bool reads_changes = false;  ///< Releases up to 1.3.0 need whole tables instead.
   };
   struct Response {
     std::string tables_version{};
@@ -51,7 +50,7 @@ class ReplicaFeed {
   };
 
   std::string add_tables(const Poll& poll, Sent& sent, bool continues, SectionWriter& out);
-  std::string progress(const Poll& poll, Sent& sent, bool continues);
+  std::string progress(Sent& sent, bool continues);
 
   const RoleDeps& d_;
   Metadata& metadata_;

@@ -33,9 +33,9 @@ enum class SectionKind : std::uint8_t {
   kFounded = 17,            ///< empty: from here on, offsets and locks change only through the log
   kPutOffsets = 18,         ///< a table of the changed consumer offsets
   kDropOffsets = 19,        ///< topic@group
-  kRepeatsState = 20,  ///< empty, in progress: the leader proposes the whole state again if asked
+  // 20 is taken: release 1.5.0 sends it, and it is skipped.
   kRecorded = 21,  ///< QueueValue: the deletions that follow have their record at this log position
-  // These go only to a polling replica that has asked for changes.
+  // These go only to a polling replica.
   kChangedTopics =
       22,  ///< a table of changed entries; a name with a version and no entry is deleted
   kChangedGroups = 23,   ///< the same

@@ -235,25 +235,6 @@ TEST_SUITE("broker/role") {
     CHECK(put_one(*a.log, "T").status < 0);
   }
 
-  TEST_CASE("a follower that passed over the founding gets the state again") {
-    Ordered leader;
-    Ordered bystander;
-    Ordered upgraded;
-    REQUIRE(leader.metadata.begin_term().has_value());
-    leader.offsets.commit("G", "T", 0, 10);
-    leader.metadata.propose_initial_state();
-    leader.commit(bystander);
-    REQUIRE(upgraded.metadata.adopt_progress(progress_of(leader)).has_value());
-    CHECK(upgraded.metadata.lacks_state());
-    auto repeated = std::async(std::launch::async, [&] { return leader.metadata.repeat_state(); });
-    CHECK(tenon::test::wait_until([&] {
-      leader.commit(upgraded);
-      return !upgraded.metadata.lacks_state();
-    }));
-    CHECK(repeated.get().has_value());
-    CHECK(upgraded.offsets.query("G", "T", 0) == 10);
-  }
-
   TEST_CASE("a deletion holds the topic, and takes effect only if it is committed") {
     Ordered a;
     Ordered b;

@@ -26,7 +26,7 @@
 namespace tenon::proto {
 
 /// A request for a queue's maximum offset with this field gets it back, with the log position of the
-/// topic's last deletion, or 0. Releases up to 1.3.0 ignore it.
+/// topic's last deletion, or 0. RocketMQ ignores it.
 inline constexpr std::string_view kDeletedAtField = "deletedAt";
 inline constexpr std::string_view kGivenUpTopic = "TRANS_CHECK_MAX_TIME_TOPIC";
 /// A copy of a half message has the queue offset of the original in this property.
