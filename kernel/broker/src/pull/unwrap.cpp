@@ -1,7 +1,7 @@
 #include "pull/unwrap.h"
 
 #include "tenon/base/endian.h"
-#include "tenon/proto/batch_positions.h"
+#include "tenon/proto/inner_batch.h"
 
 #include <algorithm>
 #include <memory>
@@ -61,15 +61,10 @@ void count_whole_batches(PullResult& result) {
   result.bytes = result.count = 0;
   for (std::size_t i = 0, inflated = 0; i < result.views.size(); ++i) {
     const proto::MessageView record = decoded_record(result.views[i]);
-    // Trap: the SDK of 1.3.0 would number the messages of a short batch into the next records. So that
-    // batch comes alone, in a response which promises no positions.
-    const bool is_short = proto::is_short_batch(record);
-    if (i > 0 && record.total_bytes > 0 &&
-        (is_short || !result.has_whole_batches || inflated >= kPullInflatedBytes)) {
+    if (i > 0 && record.total_bytes > 0 && inflated >= kPullInflatedBytes) {
       result.next_offset = record.queue_offset;
       return result.views.resize(i);
     }
-    result.has_whole_batches = result.has_whole_batches && !is_short;
     inflated += proto::inflated_batch_bytes(record);
     result.bytes += result.views[i].len;
     result.count += static_cast<std::uint32_t>(std::max(proto::inner_batch_count(record), 1));

@@ -16,7 +16,7 @@ namespace tenon::proto {
 inline constexpr std::int32_t kInnerBatchFlags = sys_flag::kInnerBatch | sys_flag::kNeedUnwrap;
 inline constexpr std::int32_t kInnerBatchMaxMessages = INT16_MAX;
 /// Field of a pull whose sender takes inner batches apart itself, and of a response in which their
-/// messages have the positions of inner_position().
+/// messages have the positions of position_in_batch().
 inline constexpr std::string_view kInnerBatchField = "innerBatch";
 
 /// What names a message of an inner batch in ids and requests. It lies within the record, which is
