@@ -68,11 +68,6 @@ class Replication final : public host::ReplicationEvents, public host::Completio
 
   const std::string& id() const noexcept { return instance_->id(); }
   bool has(std::uint32_t caps) const noexcept { return (table_->caps & caps) != 0; }
-  /// Tells whether the plug-in's ABI lets it expect the command that tells the broker's capabilities.
-  bool takes_capabilities() const noexcept {
-    constexpr std::uint16_t kFirstAbiMinor = 5;
-    return has(TENON_REPLICATION_ELECTS) || instance_->plugin().abi_minor >= kFirstAbiMinor;
-  }
   std::uint16_t port() const noexcept { return port_.load(); }
   Result<> set_role(const RoleChange& role);
   /// reported_peers() is what the plug-in says, and peers() adds the kernel's corrections.
