@@ -155,7 +155,7 @@ def odd_names(ctx):
     assert promtool("check", "metrics", stdin=m.text) == ""
     assert m.all("rocketmq_consumer_lag_messages", topic="Orders") == [9, 9]
     assert not m.all("tenon_consumer_queue_lag_messages")
-    assert len([g for g in web.v1("groups/list")["groups"] if g["topics"] == ["Orders"]]) == 2
+    assert len([g for g in web.v1("groups/list", system=True)["groups"] if g["topics"] == ["Orders"]]) == 2
 
 
 @case("metrics-no-false-lag")
@@ -397,7 +397,7 @@ def bad_requests(ctx):
     refused(web.post("v1/messages/send", topic="Orders", body="x", tag="a\x02DELAY\x013"), 400, "tag")
     refused(web.post("v1/messages/send", topic="Misspelt", body="x"), 404, "no topic Misspelt")
     refused(web.post("v1/messages/trace", topic="Misspelt", key="x"), 404, "no topic Misspelt")
-    refused(web.post("v1/groups/reset", group="Misspelt", topic="Orders", to="start"), 404, "Misspelt")
+    refused(web.post("v1/groups/reset", group="Misspelt", topic="Orders", to="start"), 409, "Misspelt")
     assert "Misspelt" not in web.broker.topics() and "Misspelt" not in web.scrape().text
     refused(web.post("v1/messages/send", topic="Orders", body="x" * (2 << 20)), 413)
     refused(web.get("/", X_Long="x" * 100_000), 431)
