@@ -133,13 +133,13 @@ def more_queues(ctx):
     assert queue_of_send(a, TOPIC, 15, "g") == 1
 
 
-@case("attributes-that-a-tool-does-not-know")
-def unknown_attributes(ctx):
-    """That of release 1.2.0 removes them with apply --delete attributes."""
+@case("the-placement-cannot-be-removed")
+def fixed_placement(ctx):
     broker, _ = lone(ctx, COMPACT)
-    for queues in (4, 8, 8):
-        done(set_topic(broker, "-queue.choice,-key.queues", queues=queues))
-        assert queue_of_send(broker, TOPIC, 0, "g") == by_hash("g", 4) != by_hash("g", 8)
+    done(set_topic(broker, "", queues=8))
+    for change in ("-queue.choice", "-key.queues"):
+        fails_with(set_topic(broker, change, queues=8), "cannot be changed once it is set")
+    assert queue_of_send(broker, TOPIC, 0, "g") == by_hash("g", 4) != by_hash("g", 8)
 
 
 @case("topics-where-the-key-cannot-choose")

@@ -95,11 +95,7 @@ void amend_queue_choice(const tenon_attribute_change& topic,
                         const tenon_sink& out) {
   const Placement before = placement_of(plugin::text(topic.before));
   for (const tenon_kv& change : changes) {
-    // A tool may remove all attributes that it was not given.
-    if (const std::string_view key = plugin::text(change.key);
-        !before.by_key || (key != "-queue.choice" && key != "-key.queues")) {
-      out.put(out.ctx, &change, 1);
-    }
+    out.put(out.ctx, &change, 1);
   }
   const tenon_kv* const policy = find_change(changes, "+=", feature::kCleanupPolicy);
   if (before.by_key) {
