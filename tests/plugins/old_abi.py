@@ -70,7 +70,7 @@ def everywhere(ctx):
 
     broker.config["filter"] = [{"path": old}]
     argv = broker.argv()  # writes the file
-    refused(tool("config", "check", "broker", argv[argv.index("-c") + 1]))
+    refused(tool("config", "check", "broker", argv[-1]))
     refused(tool("plugin", "reload", "--broker", broker.address))
     broker.stop()
     refused(subprocess.run(argv, capture_output=True, text=True, timeout=harness.HANG, check=False))
