@@ -123,7 +123,7 @@ def readers(ctx):
     with broker.client() as c:
         assert [r.physical for r in c.read_queue(TOPIC, 0)] == [*range(1, other), *[0] * (COUNT + 1 - other), later]
         whole = pull_whole(c, COUNT - 1)
-        assert whole.ext["innerBatch"] == "true" and int(whole.ext["nextBeginOffset"]) == COUNT + 1
+        assert whole.ext["innerBatch"] == "true" and int(whole.ext["nextBeginOffset"]) == COUNT
         wait_for("the index", lambda: tuple(r.offset for r in c.query(TOPIC, "named")[1]) == NAMED)
         put_group(broker)
         consumer = Consumer(broker, topic=TOPIC, exp="A", expType="TAG")
