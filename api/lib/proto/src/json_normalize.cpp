@@ -7,14 +7,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <set>
 
 namespace tenon::proto::detail {
 namespace {
-
-/// An object inside a key inside a key would grow exponentially by its escapes; nobody writes it.
-constexpr int kKeyNestingMax = 1;
 
 bool is_name_char(char c) noexcept {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || is_digit(c) || c == '_' || c == '$' ||
@@ -24,7 +22,7 @@ bool is_name_char(char c) noexcept {
 /// Of a key without quotes, which may be a number too.
 bool is_key_char(char c) noexcept {
   return static_cast<unsigned char>(c) > ' ' &&
-         std::string_view("{}[],:\"'/").find(c) == std::string_view::npos;
+         std::string_view("{}[],:\"'").find(c) == std::string_view::npos;
 }
 
 bool is_type_suffix(char c) noexcept {
@@ -32,6 +30,8 @@ bool is_type_suffix(char c) noexcept {
 }
 
 constexpr std::string_view kDate = "new Date(";
+constexpr std::array<std::string_view, 6> kValueKeyStarts{
+    "{", "[", "Set[", "TreeSet[", "x'", kDate};
 
 class Normalizer {
  public:
@@ -239,11 +239,12 @@ class Normalizer {
     if (c == '"' || c == '\'') {
       return string(out);
     }
-    if (c == '{' || c == '[' || rest().starts_with(kDate) || rest().starts_with("Set[") ||
-        rest().starts_with("TreeSet[")) {
+    const auto begins = [this](std::string_view start) { return rest().starts_with(start); };
+    if (std::ranges::any_of(kValueKeyStarts, begins)) {
       return value_key(out, depth);
     }
     std::string_view name(p_, std::find_if_not(p_, end_, is_key_char));
+    name = name.substr(0, std::min(name.find("//"), name.find("/*")));
     if (name.empty()) {
       return fail("member name expected");
     }
@@ -259,9 +260,6 @@ class Normalizer {
   }
 
   bool value_key(std::string& out, std::size_t depth) {
-    if (key_nesting_ >= kKeyNestingMax) {
-      return fail("object key inside an object key");
-    }
     if (depth >= dialect_.depth_max) {
       return too_deep();
     }
@@ -273,7 +271,8 @@ class Normalizer {
       return false;
     }
     out.push_back('"');
-    append_json_escaped(out, text);
+    // A key inside a key stays empty, because its escapes would grow exponentially.
+    append_json_escaped(out, key_nesting_ == 0 ? std::string_view(text) : "");
     out.push_back('"');
     return true;
   }

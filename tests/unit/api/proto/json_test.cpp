@@ -57,7 +57,7 @@ TEST_SUITE("proto/json") {
     const auto [key, value] = document.value().root().member(0);
     CHECK(key == R"({"brokerName":"b","queueId":1,"topic":"T"})");
     CHECK(value.integer() == 5);
-    CHECK(refused("{{{{1:2}:3}:4}:5}"));
+    CHECK(reparsed("{{{{1:2}:3}:4}:5}") == R"({"{\"\":4}":5})");
   }
 
   TEST_CASE("of duplicate keys the last one wins") {

@@ -143,6 +143,7 @@ TEST_SUITE("plugins/filter_json") {
              std::pair{R"("m":['\1\v\x1F',x'0A'])", "m[0] = '\1\v\x1f' AND m[1] = '0A'"},
              std::pair{R"("m":[1L,1.5F,2D,3S,4B])", "m[0] = 1 AND m[1] = 1.5 AND m[4] = 4"},
              std::pair{R"("m":{a-b:1.0E2F,new Date(5):6,Set[1]:7})", "m.`a-b` = 100 AND m.`5` = 6"},
+             std::pair{R"("m":{a/b:1,x'0A':2,{{}:1}:3,c/* d */:4})", "m.`a/b` = 1 AND m.c = 4"},
              std::pair{R"("m":[1,/* two */2,])", "m[1] = 2"},
              std::pair{R"("m":Set[1,TreeSet[new Date(5)]])", "m[1][0] = 5"},
              std::pair{R"("m": [NaN, Infinity, -Infinity])",
