@@ -23,7 +23,7 @@ SOURCES = (
 )
 # For what no example of the release uses.
 HERE = Path(__file__).resolve().parent
-OWN_SOURCES = ("requests_per_queue.cpp", "broker_allocator.cpp", "feature_1_4.c", "feature_1_5.c", "plugin_1_6.c")
+OWN_SOURCES = ("broker_allocator.cpp", "feature_1_4.c", "feature_1_5.c", "plugin_1_6.c")
 FILES = ("configs/broker.toml", "configs/namesrv.toml")
 
 

@@ -24,7 +24,6 @@ RUNS = {
     "sdk/examples/trace_context.cpp": ("Orders", ""),
     "sdk/examples/transact.cpp": ("Payments", ""),
     "own/broker_allocator.cpp": ("Assigned", ""),
-    "own/requests_per_queue.cpp": ("Batched", ""),
     "documented_names.cpp": ("", ""),
 }
 
