@@ -27,7 +27,7 @@ from tests.harness import runner
 HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parent.parent
 # What the last release has and this build does not. CHANGELOG.md gives the upgrade step for each.
-REMOVED = ("deepbind", "namesrv.standIn")
+REMOVED = ("deepbind",)
 
 
 def store_in_place(recording, directory):
