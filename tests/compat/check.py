@@ -26,8 +26,6 @@ from tests.harness import runner
 
 HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parent.parent
-# What the last release has and this build does not. CHANGELOG.md gives the upgrade step for each.
-REMOVED = ("deepbind",)
 
 
 def store_in_place(recording, directory):
@@ -146,10 +144,8 @@ def programs(build, recording, scratch):
 
 
 def lost_interfaces(name, build, recording, scratch):
-    changelog = (SOURCE / "CHANGELOG.md").read_text()
-    announced = [removed for removed in REMOVED if f"`{removed}`" in changelog]
-    lost = set((recording / f"{name}.txt").read_text().splitlines()) - set(interfaces.ALL[name](SOURCE, build, scratch))
-    return sorted(line for line in lost if not any(removed in line for removed in announced))
+    recorded = set((recording / f"{name}.txt").read_text().splitlines())
+    return sorted(recorded - set(interfaces.ALL[name](SOURCE, build, scratch)))
 
 
 def main():
