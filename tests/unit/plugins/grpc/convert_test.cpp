@@ -172,7 +172,7 @@ TEST_SUITE("grpc/convert") {
     const pb::Message message = received("name\1gr\xfcn", packed, kZstd);
     CHECK(message.body() == text);
     CHECK(message.system_properties().body_encoding() == pb::SystemProperties::IDENTITY);
-    CHECK(message.user_properties(0).value() == "grün");
+    CHECK(message.user_properties(0).value() == R"(gr\xfcn)");
     CHECK(message.system_properties().message_id().size() == 32);
 
     const std::string large =
