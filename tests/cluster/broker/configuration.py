@@ -374,6 +374,7 @@ def values_in_utf8(ctx):
     escapes = r"write \u6570\u636e, or \u00e6\u0095\u00b0\u00e6\u008d\u00ae to keep"
     for text in ("storePathRootDir=/srv/\u6570\u636e/a", "base=/srv/\u6570\u636e\nstorePathRootDir=${base}/a"):
         refused(folder, "broker.conf", text, "broker.conf:", "storePathRootDir has UTF-8 characters in line 1", escapes)
+    refused(folder, "broker.conf", "deleteWhen=04 # \u51cc\u6668", "move the comment to a line of its own")
     for text in (
         r"storePathRootDir=/srv/\u6570\u636e/store",
         "# \u6570\u636e\nremark=\u6570\u636e\n" + r"storePathRootDir=/srv/\u6570\u636e/store",

@@ -58,10 +58,15 @@ Result<> check_not_utf8(const Property& property) {
   if (is_secret_name(property.name)) {
     return Error{Errc::kInvalid, cause + "; write each as \\uXXXX"};
   }
+  if (std::string_view(written.begin(), first).find(" #") != std::string_view::npos) {
+    return Error{Errc::kInvalid,
+                 cause + "; a # is part of the value, so move the comment to a line of its own"};
+  }
   const std::string part(first,
                          std::find_if_not(written.rbegin(), written.rend(), is_ascii).base());
   return Error{Errc::kInvalid,
-               fmt::format("{}; for \"{}\" write {}, or {} to keep what a Java server made of it",
+               fmt::format("{}; for \"{}\" write {}, or {} to keep that misreading. If a server "
+                           "has used this file, take the one that it has stored its data under",
                            cause,
                            escape_controls(part),
                            with_unicode_escapes(boost::locale::conv::utf_to_utf<char16_t>(part)),
