@@ -385,7 +385,8 @@ def bad_requests(ctx):
     address = ("127.0.0.1", int(web.address.split(":")[1]))
     for path in ("/nothing", "/../broker.toml", "/api/v1/nothing", "//main.js"):
         refused(web.get(path), 404)
-    refused(web.post("topics"), 404, "the calls of the API are below /api/v1/")
+    for name in ("topics", "v1/topics"):
+        refused(web.post(name), 404, "lists those below /api/v1/")
     for body in ("", "[1]", "{", "[" * 100_000):
         refused(
             fetch(web.address, "/api/v1/topics/get", "POST", body, Content_Type="application/json"), 400, "JSON object"

@@ -208,12 +208,11 @@ Result<HttpResponse> Site::metrics(const HttpRequest& request) const {
 }
 
 Result<HttpResponse> Site::api(const HttpRequest& request) const {
-  if (!request.path.starts_with(kCallPrefix)) {
-    return text_response(404, "the calls of the API are below /api/v1/; see docs/http-api.md");
-  }
-  const Endpoint* const endpoint = find_endpoint(request.path.substr(kCallPrefix.size()));
+  const Endpoint* const endpoint = request.path.starts_with(kCallPrefix)
+                                       ? find_endpoint(request.path.substr(kCallPrefix.size()))
+                                       : nullptr;
   if (endpoint == nullptr) {
-    return text_response(404, "not found");
+    return text_response(404, "no such call; docs/http-api.md lists those below /api/v1/");
   }
   if (request.method != "POST") {
     return only_method("POST");
