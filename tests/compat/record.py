@@ -15,7 +15,7 @@ from tests.harness import runner
 SOURCES = (
     "api/include",
     "api/cpp/include",
-    "sdk/include/tenon/client.h",
+    "sdk/include",
     "sdk/examples",
     "sdk/kit/templates",
     "tests/examples",

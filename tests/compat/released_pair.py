@@ -4,6 +4,7 @@ The two have changed roles, the replica lacks the oldest segment, and two other 
 """
 
 import json
+import re
 import shutil
 import zlib
 from pathlib import Path
@@ -81,19 +82,22 @@ def write(ctx, output):
     (output / "pair.json").write_text(json.dumps(written) + "\n")
 
 
-def checksum_of_members(stored):
+def checksum_of_members(text):
+    stored = json.loads(text)
+    if stored["version"] > 1:
+        return str(zlib.crc32(text[: text.rindex(",")].encode()))
     heads = [f"{address} {head['hasLogBelow']} {head['untilMs']} " for address, head in stored["members"].items()]
     tails = [f"{address} {broker_id} " for address, broker_id in stored["tails"].items()]
     return str(zlib.crc32("".join(heads + tails).encode()))
 
 
-def readdress(broker, recorded, address):
-    """The recorded port of the other member may be a stranger's now."""
+def readdress(broker, recorded, address, namesrv):
+    """The recorded ports of the other member and of the name server may be a stranger's now."""
     for path in (Path(broker.store, "role.mark"), *Path(broker.store).glob("config/members.json*")):
         before = path.read_text()
-        after = before.replace(recorded, address)
+        after = re.sub(r"(?<=@)[\d.:]+", namesrv.address, before.replace(recorded, address))
         if path.name != "role.mark":
-            after = after.replace(checksum_of_members(json.loads(before)), checksum_of_members(json.loads(after)))
+            after = after.replace(checksum_of_members(before), checksum_of_members(after))
         path.write_text(after)
 
 
@@ -105,8 +109,8 @@ def check(ctx, recording):
         node(ctx, namesrv, configured_id, "async", {"broker": {"store_root": str(recorded / name)}})
         for name, configured_id in (("master", 1), ("replica", 0))
     )
-    readdress(master, written["replica"], replica.address)
-    readdress(replica, written["master"], master.address)
+    readdress(master, written["replica"], replica.address, namesrv)
+    readdress(replica, written["master"], master.address, namesrv)
     for path in recorded.glob("*/config/role.json*"):
         path.unlink()
     for name in TABLES:
