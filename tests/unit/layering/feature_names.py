@@ -30,7 +30,6 @@ ALLOWED = [  # file, names, reason
         "SCHEDULE_TOPIC_XXXX rmq_sys_wheel_timer RMQ_SYS_TRANS_HALF_TOPIC",
         "their waiting messages are reported while the feature is left out",
     ),
-    ("send_hooks.cpp", "TRAN_MSG", "another feature must not divert such a send, so that its own never sees it"),
     ("bundled.cpp", f"TRAN_MSG DELAY {TIMES}", "such a send is rejected while the feature is left out"),
     (
         "send_wishes.cpp",
