@@ -40,7 +40,7 @@ if(NOT TENON_SANITIZE AND NOT TENON_FUZZ AND TARGET tenon_plugin_replication_raf
   add_test(NAME compat_accounts COMMAND ${TENON_PYTHON_MODULE} tests.compat.released_accounts --bin ${PROJECT_BINARY_DIR}/bin --jobs 2)
   add_test(NAME compat_faults COMMAND ${TENON_PYTHON_MODULE} tests.compat.released_faults --bin ${PROJECT_BINARY_DIR}/bin --jobs 3)
   add_test(NAME compat_upgrade COMMAND ${TENON_PYTHON_MODULE} tests.compat.upgrade --bin ${PROJECT_BINARY_DIR}/bin --jobs 3)
-  # compat_upgrade builds the last release.
   set_tests_properties(compat_group compat_accounts compat_faults compat_upgrade PROPERTIES TIMEOUT 5400 LABELS cluster)
+  set_tests_properties(compat_upgrade PROPERTIES RESOURCE_LOCK release_build) # it builds the last release
 endif()
 tenon_start_first(compat_upgrade compat_plugins compat_programs)
