@@ -60,7 +60,7 @@ Options read_options(const plugin::Host& host) {
   o.index_slots = count(c, "index_slots", o.index_slots, 1);
   o.index_items = count(c, "index_items", o.index_items, 2);
   o.key_index = c.get("key_index", o.key_index);
-  const std::string flush = c.get("flush", "async");
+  const std::string flush = c.get("flush", "sync");
   if (flush != "async" && flush != "sync") {
     c.reject("flush", "must be async or sync");
   }

@@ -17,7 +17,7 @@ struct Options {
   std::uint32_t index_slots = 5'000'000;          ///< (maxHashSlotNum)
   std::uint32_t index_items = 20'000'000;         ///< (maxIndexNum)
   bool key_index = true;                          ///< (messageIndexEnable)
-  bool sync_flush = false;                        ///< flush = "sync" (flushDiskType)
+  bool sync_flush = true;                         ///< flush = "sync" (flushDiskType)
   std::int64_t flush_interval_ms = 500;           ///< (flushIntervalCommitLog)
   std::uint32_t flush_least_pages = 4;            ///< (flushCommitLogLeastPages)
   std::int64_t flush_thorough_ms = 10'000;        ///< (flushCommitLogThoroughInterval)
@@ -72,8 +72,8 @@ inline constexpr tenon_config_key kOptionKeys[] = {
     plugin::key("key_index", TENON_TYPE_BOOL, "true", "keep the index for queries by key"),
     plugin::key("flush",
                 TENON_TYPE_STRING,
-                "async",
-                "sync: the disk has a message before it is answered, if the sender waits for it",
+                "sync",
+                "sync: a send is confirmed when it is on the disk; async: before",
                 TENON_KEY_PER_NODE),
     plugin::key(
         "flush_interval", TENON_TYPE_DURATION, "500ms", "between two rounds of async flush"),
