@@ -100,6 +100,9 @@ class Kafka(System):
         words = job.words(*tuning(job.line))
         return run_json(RDKAFKA_LOAD, self.servers, *words) if variant == "librdkafka" else self.client.ask(*words)
 
+    def syncs(self, topic: str) -> bool:
+        return bool(self.client.ask("setting", topic, "flush.messages")["value"] == "1")
+
     def log_bytes(self, topic: str) -> int:
         return sum(segment.stat().st_size for segment in self.folder.glob(f"kafka0/{topic}-*/*.log"))
 

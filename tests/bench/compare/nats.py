@@ -58,6 +58,7 @@ class Nats(System):
     def start(self) -> None:
         clients, routes, monitors = ([clusters.free_port() for _ in range(self.copies)] for _ in range(3))
         self.addresses = {f"nats{i}": f"127.0.0.1:{port}" for i, port in enumerate(clients)}
+        self.monitor_port = monitors[0]
         self.leaders: dict[str, str] = {}
         self.rate = 10_000.0  # of the last sends
         for i, name in enumerate(self.addresses):
@@ -162,6 +163,9 @@ class Nats(System):
         self.rate = count / figures["seconds"]
         return figures
 
+    def syncs(self, topic: str) -> bool:
+        return bool(json.loads(monitor(self.monitor_port, "jsz"))["config"].get("sync_always"))
+
     def check_copies(self, topic: str) -> None:
         def current(stream: str) -> bool:
             return (
@@ -172,11 +176,15 @@ class Nats(System):
         self.wait_for("all replicas are current", lambda: all(on_streams(topic, current)))
 
 
+def monitor(port: int, page: str) -> bytes:
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://127.0.0.1:{port}/{page}", timeout=5) as response:
+        return bytes(response.read())
+
+
 def healthy(port: int) -> bool:
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-            f"http://127.0.0.1:{port}/healthz", timeout=5
-        ):
-            return True
+        monitor(port, "healthz")
+        return True
     except OSError:
         return False

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from tests.bench import flush
 from tests.bench.common import Failure, clusters
 
 from .lines import Line
@@ -21,6 +22,7 @@ SETTINGS = [
 class RocketMq(RemotingSystem):
     kinds = ("send", "relay", "consume", "blocking")  # 10,000 queues would be files of 60 GB
     version = VERSION
+    settings = SETTINGS
     synchronous: tuple[str, ...] = ("brokerRole=SYNC_MASTER",)
 
     @classmethod
@@ -37,13 +39,16 @@ class RocketMq(RemotingSystem):
         self.wait_until_serving()
 
     def start_broker(self, name: str, namesrv: str | None, role: list[str]) -> None:
-        broker = clusters.Java(str(self.folder / name), self.version, namesrv, [*SETTINGS, *role])
+        broker = clusters.Java(str(self.folder / name), self.version, namesrv, [*self.settings, *role])
         broker.env["JAVA_OPTS"] = " ".join(JVM)
         self.cleanup.callback(broker.kill)
         broker.start()
         self.namesrv = broker.namesrv
         self.brokers.append(broker.broker)
         self.pids.append(int(Path(broker.folder, "broker.pid").read_text()))
+
+    def syncs(self, topic: str) -> bool:
+        return flush.rocketmq_syncs(self.master())
 
     def check_running(self) -> None:
         for pid, log in zip(self.pids, sorted(self.folder.glob("*/broker.log")), strict=False):

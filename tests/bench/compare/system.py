@@ -77,6 +77,10 @@ class System(abc.ABC):
     @abc.abstractmethod
     def run(self, job: Job, variant: str) -> Figures: ...
 
+    @abc.abstractmethod
+    def syncs(self, topic: str) -> bool:
+        """Asks the servers whether they have a message of this topic on disk before they acknowledge it."""
+
     def log_bytes(self, topic: str) -> int | None:
         """The length of one server's log, which holds the topic, without indexes. None if it is not known."""
         return None

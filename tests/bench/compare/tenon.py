@@ -3,6 +3,7 @@
 import functools
 import json
 
+from tests.bench import flush
 from tests.bench.common import BIN, Failure, clusters, run
 
 from .remoting_system import RemotingSystem
@@ -25,6 +26,9 @@ class Tenon(RemotingSystem):
 
     def settings(self, index: int) -> str:
         return SETTINGS
+
+    def syncs(self, topic: str) -> bool:
+        return flush.tenon_syncs(self.master())
 
     def start(self) -> None:
         port = clusters.free_port()

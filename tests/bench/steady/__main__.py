@@ -2,6 +2,9 @@
 
 Prints the latency of sends and from end to end, and the servers' CPU time for a message. One system runs at a time,
 except that several builds of Tenon take turns. docs/benchmarks.md has the method.
+
+A system's plain name leaves flushing to its default, and -sync or -async writes that setting. Raft always syncs, so
+only `tenon` has that set-up. The column "Syncs" is what the server reports.
 """
 
 import argparse
@@ -13,28 +16,38 @@ import signal
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.bench.common import BIN, Failure, clusters, say
-from tests.bench.compare import kafka
 from tests.bench.compare.isolate import keep_to_loopback
 from tests.bench.compare.machine import conditions
-from tests.bench.compare.system import Figures
+from tests.bench.compare.system import Figures, System
 from tests.harness import alarms, clients
 from tests.interop.lib import grpc_sites
 
 from . import libraries, measure, report
 from .lines import LINES
-from .sites import Entrant
+from .sites import PRODUCTS, SETUPS, Entrant
 
-SETUPS = {"alone": "", "threefold": ", synchronous master", "raft": ", Raft"}
-PEERS = {"rocketmq": f"RocketMQ {grpc_sites.VERSION}", "kafka": f"Kafka {kafka.VERSION}"}
+SYSTEMS = {f"{name}-{flush}" if flush else name: (name, flush) for name in PRODUCTS for flush in PRODUCTS[name].flushes}
+USUAL_SYSTEMS = [system for system in SYSTEMS if system != "tenon-sync"]  # which is for builds with another default
+
+
+class Step(NamedTuple):
+    entrants: list[Entrant]  # they take turns
+    line: str
+
+    @property
+    def servers(self) -> tuple[list[Entrant], bool]:
+        """Equal for steps that share their servers. gRPC gets servers of its own."""
+        return [entrant.servers for entrant in self.entrants], LINES[self.line].grpc
 
 
 def arguments() -> argparse.Namespace:
     p = argparse.ArgumentParser(
         "tests.bench.steady", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    p.add_argument("--systems", nargs="+", choices=["tenon", *PEERS], default=["tenon", *PEERS], help="default: all")
+    p.add_argument("--systems", nargs="+", choices=SYSTEMS, default=USUAL_SYSTEMS, help="default: all but tenon-sync")
     p.add_argument("--setups", nargs="+", choices=SETUPS, default=list(SETUPS), help="default: all")
     p.add_argument("--lines", nargs="+", choices=LINES, default=list(LINES), help="default: all")
     p.add_argument(
@@ -57,26 +70,19 @@ def arguments() -> argparse.Namespace:
     return args
 
 
-def plan(args: argparse.Namespace) -> Iterator[tuple[list[Entrant], list[str]]]:
-    """The entrants that are up together, and the lines that they run. gRPC gets servers of its own."""
-    for setup in args.setups:
-        builds = [
-            Entrant("tenon", f"Tenon{SETUPS[setup]}" + (f" in {path}" if args.bin[1:] else ""), setup, path.resolve())
-            for path in args.bin
-        ]
-        peers = [[Entrant(name, title, setup)] for name, title in PEERS.items() if setup != "raft"]
-        for entrants in (builds, *peers):
-            for grpc in (False, True):
-                names = [name for name in args.lines if LINES[name].grpc == grpc and entrants[0].has(LINES[name])]
-                if names and entrants[0].name in args.systems:
-                    yield entrants, names
+def plan(args: argparse.Namespace) -> Iterator[Step]:
+    chosen = [SYSTEMS[system] for system in SYSTEMS if system in args.systems]
+    for setup, (name, flush) in itertools.product(args.setups, chosen):
+        if setup != "raft" or (name, flush) == SYSTEMS["tenon"]:
+            entrants = [Entrant(name, flush, setup, path) for path in (args.bin if name == "tenon" else [None])]
+            yield from (Step(entrants, line) for line in LINES if line in args.lines and entrants[0].has(LINES[line]))
 
 
-def install(steps: list[tuple[list[Entrant], list[str]]]) -> None:
+def install(steps: list[Step]) -> None:
     """Fetches what is missing, and leaves the network if RocketMQ is to run."""
     try:
-        for entrants, names in steps:
-            libraries.class_path(entrants[0].library(LINES[names[0]]))
+        for entrants, line in steps:
+            libraries.class_path(entrants[0].library(LINES[line]))
     except clients.Missing as error:
         raise Failure(str(error))
     if any(entrants[0].name == "rocketmq" for entrants, _ in steps):
@@ -84,6 +90,17 @@ def install(steps: list[tuple[list[Entrant], list[str]]]) -> None:
         grpc_sites.proxy_jars()
         keep_to_loopback()
         os.environ[grpc_sites.ISOLATED] = "1"
+
+
+def measure_step(step: Step, systems: list[System], jvms: measure.Clients, timing: measure.Timing) -> list[Figures]:
+    first, line = step.entrants[0], LINES[step.line]
+    say(f"{first.title}, {first.setup}: {line.title}")
+    results = measure.in_turns(jvms.of(first.library(line)), systems, line, first.flush, timing)
+    common = {"line": step.line, "copies": systems[0].copies, "conditions": conditions()}
+    return [
+        result | common | {"system": entrant.title + (f" in {entrant.binaries}" if step.entrants[1:] else "")}
+        for entrant, result in zip(step.entrants, results, strict=True)
+    ]
 
 
 def measure_all(args: argparse.Namespace) -> list[list[Figures]]:
@@ -95,15 +112,11 @@ def measure_all(args: argparse.Namespace) -> list[list[Figures]]:
     turns: list[list[Figures]] = []
     with contextlib.ExitStack() as outer:
         jvms = measure.Clients(outer)
-        for entrants, names in steps:
+        for (servers, grpc), sharing in itertools.groupby(steps, lambda step: step.servers):
             with contextlib.ExitStack() as cleanup:
-                systems = [entrant.start(LINES[names[0]].grpc, cleanup) for entrant in entrants]
-                for name, variant in itertools.product(names, entrants[0].variants):
-                    line, titles = LINES[name], [", ".join(filter(None, (e.title, variant))) for e in entrants]
-                    say(f"{titles[0]}, {entrants[0].setup}: {line.title}")
-                    results = measure.in_turns(jvms.of(entrants[0].library(line)), systems, line, variant, timing)
-                    common = {"line": name, "copies": systems[0].copies, "conditions": conditions()}
-                    turns.append([r | common | {"system": title} for title, r in zip(titles, results, strict=True)])
+                systems = [entrant.start(grpc, cleanup) for entrant in servers]
+                for step in sharing:
+                    turns.append(measure_step(step, systems, jvms, timing))
                     args.json.write_text(json.dumps(turns))
     return turns
 

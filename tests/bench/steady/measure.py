@@ -61,9 +61,12 @@ class Clients:
 class Session:
     """A producer and a consumer of a new topic."""
 
-    def __init__(self, client: Resident, system: System, line: Line, variant: str) -> None:
+    def __init__(self, client: Resident, system: System, line: Line, flush: str) -> None:
         self.client, self.system, self.line, self.name = client, system, line, f"steady{next(numbers)}"
-        address = sites.prepare(system, line, variant, self.name, self.name)
+        address = sites.prepare(system, line, flush, self.name, self.name)
+        self.syncs = system.syncs(self.name)
+        if flush and self.syncs != (flush == "sync"):
+            raise Failure(f"the server does not follow its setting for {flush} flush")
         client.ask("open", self.name, address, self.name, self.name, BYTES, line.linger_ms)
 
     def run(self, seconds: float) -> Figures:
@@ -101,9 +104,9 @@ def take_turns(sessions: list[Session], timing: Timing) -> dict[Session, list[Fi
     return runs
 
 
-def in_turns(client: Resident, systems: list[System], line: Line, variant: str, timing: Timing) -> list[Figures]:
+def in_turns(client: Resident, systems: list[System], line: Line, flush: str, timing: Timing) -> list[Figures]:
     """The figures of each system. Several are builds of Tenon, which need no warm-up but that of their client."""
-    sessions, began = [Session(client, system, line, variant) for system in systems], time.monotonic()
+    sessions, began = [Session(client, system, line, flush) for system in systems], time.monotonic()
     warm = sessions[0].warm_up(timing.warm_up)
     for session in sessions[1:]:
         session.run(min(1, timing.warm_up))
@@ -115,4 +118,4 @@ def in_turns(client: Resident, systems: list[System], line: Line, variant: str, 
         say("  still got faster during these runs")
     for session in sessions:
         session.close()
-    return [{"runs": runs[session], "warm": warm and held} for session in sessions]
+    return [{"runs": runs[session], "warm": warm and held, "syncs": session.syncs} for session in sessions]

@@ -5,6 +5,7 @@ import collections
 import itertools
 from collections.abc import Callable
 
+from tests.bench import flush
 from tests.bench.compare import ratio
 from tests.bench.compare.report import KEPT_UP, digits, table
 from tests.bench.compare.system import Figures
@@ -51,6 +52,7 @@ def row(result: Figures, first: Figures) -> dict[str, str]:
     return {
         "Line": f"{line.title}, {line.rate:,} a second",
         "System": ", ".join([result["system"], *(note for note, holds in notes.items() if holds)]),
+        "Syncs": flush.cell(result["syncs"]),
         "Send, ms": percentiles(runs, "send_us"),
         "End to end, ms": percentiles(runs, "end_to_end_us"),
         "Server CPU, µs": digits(sum(run["cpu_us"] for run in runs) / sum(run["count"] for run in runs)),

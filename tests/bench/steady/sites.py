@@ -1,6 +1,7 @@
 """The servers under the steady load: those of the comparison, with RocketMQ 5.5.0 and an endpoint for gRPC."""
 
 import contextlib
+import dataclasses
 import json
 import tempfile
 from dataclasses import dataclass
@@ -18,6 +19,8 @@ from .lines import QUEUES, Line
 class Tenon(tenon.Tenon):
     """Every node serves gRPC, so the endpoint can be the master's."""
 
+    written_flush = ""  # empty leaves it to the default
+
     def start(self) -> None:
         self.endpoints = [f"127.0.0.1:{clusters.free_port()}" for _ in range(self.copies)]
         super().start()
@@ -25,7 +28,8 @@ class Tenon(tenon.Tenon):
 
     def settings(self, index: int) -> str:
         service = f'[[service]]\nplugin = "tenon.service.grpc"\noptions = {{ listen = "{self.endpoints[index]}" }}\n'
-        return super().settings(index) + service
+        storage = f'[storage.options]\nflush = "{self.written_flush}"\n' if self.written_flush else ""
+        return super().settings(index) + storage + service
 
 
 class RocketMq(rocketmq.RocketMq):
@@ -46,7 +50,7 @@ class RocketMqWithProxy(RocketMq):
         self.namesrv, port, folder = name_server.namesrv, clusters.free_port(), self.folder / name
         folder.mkdir()
         settings = grpc_sites.local_broker(str(folder), self.namesrv, port)
-        proxy = grpc_sites.Proxy(str(folder), self.namesrv, [*settings, *rocketmq.SETTINGS, *role], JVM)
+        proxy = grpc_sites.Proxy(str(folder), self.namesrv, [*settings, *self.settings, *role], JVM)
         self.cleanup.callback(proxy.stop)
         self.endpoint = proxy.address
         self.brokers.append(f"127.0.0.1:{port}")
@@ -54,16 +58,36 @@ class RocketMqWithProxy(RocketMq):
 
 
 @dataclass(frozen=True)
-class Entrant:
-    name: str  # for --systems
+class Product:
     title: str
+    flushes: dict[str, str]  # the setting that is written for each
+
+
+PRODUCTS = {
+    "tenon": Product("Tenon", {"": "", "async": '`flush = "async"`', "sync": '`flush = "sync"`'}),
+    "rocketmq": Product(f"RocketMQ {grpc_sites.VERSION}", {"": "", "sync": "`SYNC_FLUSH`"}),
+    "kafka": Product(f"Kafka {kafka.VERSION}", {"": "", "sync": "`flush.messages=1`"}),
+}
+SETUPS = {"alone": "", "threefold": "synchronous master", "raft": "Raft"}
+
+
+@dataclass(frozen=True)
+class Entrant:
+    name: str  # tenon, rocketmq or kafka
+    flush: str  # sync, async, or empty if the settings leave it to the default
     setup: str  # alone, threefold or raft
     binaries: Path | None = None  # Tenon's
 
     @property
-    def variants(self) -> tuple[str, ...]:
-        """The kinds of topic that it is measured with."""
-        return ("", kafka.SYNCING) if (self.name, self.setup) == ("kafka", "threefold") else ("",)
+    def title(self) -> str:
+        product = PRODUCTS[self.name]
+        setup = SETUPS[self.setup] if self.name == "tenon" else ""
+        return ", ".join(filter(None, (product.title, setup, product.flushes[self.flush])))
+
+    @property
+    def servers(self) -> "Entrant":
+        """Equal for entrants that share their servers. Kafka's do, since syncing is a setting of its topics."""
+        return dataclasses.replace(self, flush="") if self.name == "kafka" else self
 
     def has(self, line: Line) -> bool:
         """Kafka's client always batches."""
@@ -81,7 +105,9 @@ class Entrant:
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tenon-steady-")))
         system = kinds[self.name](self.setup, folder, cleanup)
         if isinstance(system, Tenon):
-            system.broker_binaries = str(self.binaries)
+            system.broker_binaries, system.written_flush = str(self.binaries), self.flush
+        elif isinstance(system, RocketMq) and self.flush:
+            system.settings = [*system.settings, "flushDiskType=SYNC_FLUSH"]
         system.start()
         return system
 
@@ -95,10 +121,10 @@ def add_group(system: Tenon | RocketMq, topic: str, group: str) -> None:
             done(master.call(remoting.UPDATE_OFFSET, fields))
 
 
-def prepare(system: System, line: Line, variant: str, topic: str, group: str) -> str:
+def prepare(system: System, line: Line, flush: str, topic: str, group: str) -> str:
     """Creates the topic and the consumer group. Returns the address that a client is given."""
     if isinstance(system, kafka.Kafka):
-        system.create(topic, QUEUES, variant)
+        system.create(topic, QUEUES, kafka.SYNCING if flush else "")
         return system.servers
     assert isinstance(system, Tenon | RocketMq)
     system.create(topic, QUEUES, "normal")

@@ -8,6 +8,7 @@
 //   create TOPIC[,TOPIC...] PARTITIONS REPLICAS [SETTING=VALUE...]
 //   delete TOPIC
 //   in-sync TOPIC
+//   setting TOPIC NAME
 //   KIND TOPIC BODIES BYTES CODEC COUNT SECONDS RATE WINDOW BATCH_BYTES LINGER_MS     as in load.h
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -33,6 +34,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.TopicPartitionInfo;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.serialization.ByteBufferDeserializer;
 
@@ -162,6 +164,11 @@ public class KafkaLoad {
         return admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions();
     }
 
+    private static String setting(String topic, String name) throws Exception {
+        var resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
+        return admin.describeConfigs(List.of(resource)).all().get().get(resource).get(name).value();
+    }
+
     /** Returns when the leaders have made the logs. */
     private static String create(List<String> topics, int partitions, short replicas, Map<String, String> settings) throws Exception {
         int made = Math.min(partitions, PARTITIONS_A_REQUEST);
@@ -185,6 +192,7 @@ public class KafkaLoad {
                     Arrays.stream(words).skip(4).map(word -> word.split("=")).collect(Collectors.toMap(pair -> pair[0], pair -> pair[1])));
             case "delete" -> admin.deleteTopics(List.of(words[1])).all().thenApply(nothing -> "").get();
             case "in-sync" -> "\"fewest\":" + partitions(words[1]).stream().mapToInt(p -> p.isr().size()).min().orElseThrow();
+            case "setting" -> "\"value\":\"" + setting(words[1], words[2]) + "\"";
             default -> {
                 Job job = new Job(words[0], words[1], words[2], Integer.parseInt(words[3]), words[4], Long.parseLong(words[5]), Double.parseDouble(words[6]),
                         Long.parseLong(words[7]), Long.parseLong(words[8]), Integer.parseInt(words[9]), Integer.parseInt(words[10]));
