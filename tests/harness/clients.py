@@ -81,7 +81,9 @@ def one_class(folder: str, main: str, jars: str, version: str = "") -> list[str]
     return ["java", *JVM, "-cp", f"{classes}:{jars}", main]
 
 
-def _spring() -> list[str]:
+def _spring(version: str = "") -> list[str]:
+    if version:
+        return one_class("spring", "Sender", library_jars("spring", "-Dstarter.version=" + version), version)
     return one_class("spring", "Shop", library_jars("spring"))
 
 
