@@ -62,6 +62,7 @@ Problem Ledger::try_send(int node, const Sending& what) {
   sent_.resize(end, {what.topic, queue, what.bytes});
   lock.unlock();
 
+  using Codes = std::vector<std::int32_t>;
   const bool batch = what.count > 1;
   std::string body = batch ? "" : body_of(first, what.bytes);
   for (std::size_t number = first; batch && number < end; ++number) {
@@ -78,9 +79,11 @@ Problem Ledger::try_send(int node, const Sending& what) {
         {"f", "0"},
         {"g", std::to_string(system_clock().wall_ms())},
         {"h", "0"},
-        {"i", fmt::format("WAIT\1{}\2", what.waits)},
+        {"i", "WAIT\1true\2"},
         {"m", batch ? "true" : "false"}},
-       {},
+       what.needs_copy ? Codes{}
+                       : Codes{proto::ResponseCode::kSlaveNotAvailable,
+                               proto::ResponseCode::kFlushSlaveTimeout},
        std::move(body)});
   if (response.has_error()) {
     return fmt::format("a send to broker {} gets no SEND_OK: {}", node, response.error().detail);
@@ -90,7 +93,7 @@ Problem Ledger::try_send(int node, const Sending& what) {
   std::int64_t offset = response.value().field_long("queueOffset").value_or(-1);
   lock.lock();
   for (std::size_t number = first; number < end; ++number) {
-    sent_[number].acknowledged = what.waits;
+    sent_[number].acknowledged = what.needs_copy;
     sent_[number].offset = offset++;
     sent_[number].phys = id ? static_cast<std::uint64_t>(id.value().phys_offset) : UINT64_MAX;
   }

@@ -18,7 +18,7 @@ struct Sending {
   std::string topic = "Checked";
   std::size_t bytes = 100;  ///< of each body
   int count = 1;            ///< above 1: a batch
-  bool waits = true;        ///< false: it waits for no replica, and so is promised nothing
+  bool needs_copy = true;   ///< false: it may reach no replica, and so is promised nothing
 };
 
 /// Thread: the child's main one; try_send() any.
@@ -31,9 +31,9 @@ class Ledger {
   /// Its messages must never be served again.
   void delete_topic(int node, const std::string& topic);
 
-  /// To the topic's queues in turn. @return why it got no SEND_OK
+  /// To the topic's queues in turn. @return why it got no SEND_OK, or was not stored if it needs no copy
   Problem try_send(int node, const Sending& what);
-  /// Each time until it gets SEND_OK.
+  /// Each time until try_send() succeeds.
   void send(int node, const Sending& what, int times = 1);
   std::size_t acknowledged() const;
 

@@ -18,8 +18,8 @@ using namespace std::chrono_literals;
 
 /// Ten fill a segment of small_store_options().
 constexpr std::size_t kLargeBytes = 100'000;
-const Sending kUnawaited{.waits = false};
-const Sending kLargeUnawaited{.bytes = kLargeBytes, .waits = false};
+const Sending kUncopied{.needs_copy = false};
+const Sending kLargeUncopied{.bytes = kLargeBytes, .needs_copy = false};
 
 std::uint32_t replication_caps(const Session& session) {
   static const ConfigNode kOptions = Ports().options_of(1, session.options.options);
@@ -51,9 +51,9 @@ class BrokerGroup {
       }
       return find_master() != 0 ? "" : "no broker has become the master";
     });
-    ledger_.create_topic(master(), kUnawaited.topic);
-    ledger_.send(master(), {.count = 5, .waits = false}, 2);
-    ledger_.send(master(), kLargeUnawaited, 12);
+    ledger_.create_topic(master(), kUncopied.topic);
+    ledger_.send(master(), {.count = 5, .needs_copy = false}, 2);
+    ledger_.send(master(), kLargeUncopied, 12);
     start(nodes_);
     goes_on();
   }
@@ -76,7 +76,7 @@ class BrokerGroup {
   void survives_a_kill_in_mid_copy() {
     const int replica = a_replica();
     site_.kill(replica);
-    ledger_.send(master(), kLargeUnawaited, 6);
+    ledger_.send(master(), kLargeUncopied, 6);
     await_copies();
     const std::uint64_t end = site_.status(master()).end;
     relay_.cut_after(kLargeBytes * 5 / 2);
@@ -102,7 +102,7 @@ class BrokerGroup {
     site_.kill(old);
     choose_successor();
     site_.settle([this] { return ledger_.audit(master()); });
-    ledger_.send(master(), kUnawaited, 2);
+    ledger_.send(master(), kUncopied, 2);
     start({old});
     rejoin(old);
   }
@@ -122,7 +122,7 @@ class BrokerGroup {
     std::erase(others, old);
     start(others);
     choose_successor();
-    ledger_.send(master(), kUnawaited, successors);
+    ledger_.send(master(), kUncopied, successors);
     start({old});
     rejoin(old);
   }
@@ -131,7 +131,7 @@ class BrokerGroup {
     const int replica = a_replica();
     const std::uint64_t end = site_.status(replica).end;
     site_.kill(replica);
-    ledger_.send(master(), kLargeUnawaited, 22);
+    ledger_.send(master(), kLargeUncopied, 22);
     // A plug-in may also keep the segments for the replica, with set_floor.
     for (const auto give_up = std::chrono::steady_clock::now() + 4s;
          site_.status(master()).min <= end && std::chrono::steady_clock::now() < give_up;
@@ -308,9 +308,9 @@ void check_replication_in_group(const Session& session) {
   session.rule("the successor of a killed master has every acknowledged message");
   group.fails_over();
   session.rule("an old master with a longer log is repaired, or reported as diverged");
-  group.notices_divergence(kLargeUnawaited, 1);
+  group.notices_divergence(kLargeUncopied, 1);
   session.rule("so is one whose log is shorter, but ends with another message");
-  group.notices_divergence(kUnawaited, 3);
+  group.notices_divergence(kUncopied, 3);
   session.rule("a replica behind the master's retention catches up, or is reported as refused");
   group.survives_retention();
 }

@@ -16,6 +16,7 @@ from tests.harness.findings import wait_ended, wait_found
 from tests.harness.guarded import refusal, refused
 from tests.harness.pair import (
     PATIENT,
+    SLAVE_NOT_AVAILABLE,
     TOPIC,
     FakeMaster,
     FakeSlave,
@@ -242,9 +243,10 @@ def pair_copies(ctx):
     site = Site(ctx)
     master, slave = start_pair(site)
     slave.stop()
+    wait_for("the master is alone", lambda: not states(master))
     with master.client() as c:
         for _ in range(100):
-            done(c.send(TOPIC, os.urandom(100_000), 1, {"WAIT": "false"}))
+            assert c.send(TOPIC, os.urandom(100_000), 1).code == SLAVE_NOT_AVAILABLE
     slave.start()
     wait_for("the slave catches up", lambda: states(slave) == ["in-sync"] and slave.end() == master.end())
     master.fill(200)

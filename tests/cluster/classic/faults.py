@@ -94,7 +94,7 @@ def crash_images(ctx, mode):
     whole = pair.settle().slave.end()
     pair.proxy.pass_only(500)
     with pair.master.client() as c:
-        pair.ledger.send(c, 1000, {"WAIT": "false"})
+        pair.ledger.send(c, 1000)
     wait_for("half a record arrives", lambda: pair.master.status()["peers"][0]["acked"] > whole)
     assert pair.slave.end() == whole and sum(queue_ends(pair.slave)) <= 100
     pair.slave.kill()

@@ -255,14 +255,15 @@ def required_acks(ctx):
 @case("wire-send-statuses")
 def send_statuses(ctx):
     """No slave or one far behind: 11. No acknowledgement in 3 s: 12. Both with the message's place, and stored.
-    WAIT=false never waits."""
+    WAIT=false changes nothing."""
     master = Broker(ctx, None, 0, "tenon.replication.sync", {"fallbehind_max_bytes": 20_000}).start()
     with master.client() as c:
         responses = [c.send(TOPIC, b"x", 0), c.send(TOPIC, b"x", 0, {"WAIT": "false"})]
         slave, began = attach(ctx, master), time.monotonic()
-        responses += [c.send(TOPIC, b"x", 0)]
+        late = [c.start(remoting.SEND, c.send_header(TOPIC, 0, props), b"x") for props in ({}, {"WAIT": "false"})]
+        responses += [c.wait(opaque) for opaque in late]
         assert time.monotonic() - began >= 2.99
-        responses += [c.send(TOPIC, b"x", 0, {"WAIT": "false"}), c.send(TOPIC, b"x" * 20_000, 0)]
+        responses += [c.send(TOPIC, b"x" * 20_000, 0)]
         slave.frames_to(master.end())
         slave.report(master.end())
         wait_for("the acknowledgement", lambda: master.status()["peers"][0]["lag_bytes"] == 0)
@@ -270,9 +271,8 @@ def send_statuses(ctx):
         at, body = slave.frames_to(0)[0]
         slave.report(at + len(body))
         responses += [c.wait(opaque)]
-    assert [a.code for a in responses] == [SLAVE_NOT_AVAILABLE, OK, FLUSH_SLAVE_TIMEOUT, OK, SLAVE_NOT_AVAILABLE, OK], (
-        responses
-    )
+    expected = [SLAVE_NOT_AVAILABLE] * 2 + [FLUSH_SLAVE_TIMEOUT] * 2 + [SLAVE_NOT_AVAILABLE, OK]
+    assert [a.code for a in responses] == expected, responses
     stored = wait_for("all six", lambda: (records := read_all(master.address, TOPIC, 1)[0])[5:] and records)
     assert [(a.remark, a.ext["msgId"], a.ext["queueId"], a.ext["queueOffset"]) for a in responses] == [
         (None, r.msg_id, "0", str(r.offset)) for r in stored
@@ -282,9 +282,8 @@ def send_statuses(ctx):
 
 @case("wire-flush-and-slave")
 def flush_and_slave(ctx):
-    """With a disk that hangs, a missing slave is the failure that is told. A slave that is there gets nothing, and is
-    not blamed."""
-    config = {"storage": {"options": {"flush": "sync"}}, "send": {"sync_flush": True, "sync_flush_timeout_ms": 500}}
+    """A disk that hangs is the failure that is told, also without a slave. A slave that is there gets nothing."""
+    config = {"send": {"sync_flush_timeout_ms": 500}}
     master = node(ctx, None, 0, "sync", config, slave_timeout_ms=4000)
     switch = inject_faults(master)
     master.start().create_topic(TOPIC)
@@ -300,7 +299,7 @@ def flush_and_slave(ctx):
             switch("disk-hangs", False)
         assert b"unflushed" in slave.frames_to(0)[0][1]
         codes.append(c.send(TOPIC, b"x", 0).code)
-    assert codes == [SLAVE_NOT_AVAILABLE, OK, FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT], codes
+    assert codes == [FLUSH_DISK_TIMEOUT] * 3 + [FLUSH_SLAVE_TIMEOUT], codes
 
 
 @case("wire-bad-options")

@@ -54,13 +54,11 @@ def disconnect(pair):
     wait_for("the master is alone", lambda: not states(pair.master))
 
 
-def send_unconfirmed(broker, name, count, size=1000):
+def send_unconfirmed(broker, name, count, size=1000, code=SLAVE_NOT_AVAILABLE):
     """Records of one size, so that the places in two logs fit; returns the position of the first."""
     with broker.client() as c:
-        responses = [
-            c.send(TOPIC, name.ljust(size, b"."), 0, {"KEYS": name.decode(), "WAIT": "false"}) for _ in range(count)
-        ]
-    assert {a.code for a in responses} == {OK}, responses
+        responses = [c.send(TOPIC, name.ljust(size, b"."), 0, {"KEYS": name.decode()}) for _ in range(count)]
+    assert {a.code for a in responses} == {code}, responses
     return int(responses[0].ext["msgId"][-16:], 16)
 
 
@@ -180,7 +178,7 @@ def master_loses_tail(ctx):
     """The replica's plug-in never notices that its master was away."""
     pair = naive_pair(ctx)
     pair.fill(8)
-    at = send_unconfirmed(pair.master, b"old", 100)
+    at = send_unconfirmed(pair.master, b"old", 100, code=OK)
     pair.settle()
     with pair.slave.client() as c:
         assert c.view(at)[0] == OK

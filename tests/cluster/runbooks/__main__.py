@@ -14,6 +14,7 @@ from tests.harness.findings import wait_found
 from tests.harness.pair import (
     SEGMENT,
     SERVICE_NOT_AVAILABLE,
+    SLAVE_NOT_AVAILABLE,
     TOPIC,
     Pair,
     believe_clock,
@@ -325,11 +326,11 @@ def replace_node(ctx, page):
 
 
 def send_unconfirmed(broker, name):
-    """Three messages that wait for no replica. Returns their bodies."""
+    """Three messages that no replica gets. Returns their bodies."""
     sent = [b"%s %d" % (name, n) for n in range(3)]
     with broker.client() as c:
         for body in sent:
-            done(c.send(TOPIC, body, 0, {"WAIT": "false", "UNIQ_KEY": body.hex()}))
+            assert c.send(TOPIC, body, 0, {"UNIQ_KEY": body.hex()}).code == SLAVE_NOT_AVAILABLE
     return sent
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from tests import harness
 from tests.cluster.scale.costs import bytes_read, evict
 from tests.harness import case, merged, remoting, wait_for
-from tests.harness.pair import TOPIC, succeeds
+from tests.harness.pair import SLAVE_NOT_AVAILABLE, TOPIC, succeeds
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
 COMMIT, ROLLBACK = 8, 12
@@ -158,13 +158,13 @@ def after_a_cut(ctx):
         second.stop()
         end = first.end()
         with first.client() as c:
-            c.send(TOPIC, b"cut", 0, {"WAIT": "false", **TOMORROW})
+            c.send(TOPIC, b"cut", 0, TOMORROW)
         assert first.end() > end
         wait_saved(first)
         first.stop()
         succeeds(second.start().tool("promote", "--force"))
         with second.client() as c:  # it takes the offset of the lost message
-            assert c.send(TOPIC, BODY, 0, {"WAIT": "false", "UNIQ_KEY": "other", **SOON}).code == 0
+            assert c.send(TOPIC, BODY, 0, {"UNIQ_KEY": "other", **SOON}).code == SLAVE_NOT_AVAILABLE
         load.due.append("other")
         return promotion_cost(load, first, end)
 

@@ -200,8 +200,8 @@ void Log::when_settled(std::uint64_t end,
         tenure);
     return;
   }
-  // Both deadlines run from now, so the waits overlap. A replica gets only what is on the disk, so
-  // where both time out, the disk is the cause.
+  // Both deadlines run from now, so the waits overlap. Where both fail, the outcome names the disk,
+  // because is_kept() takes a missing replica to mean that the records are safe here.
   const std::uint64_t disk_deadline =
       now_ns + static_cast<std::uint64_t>(config_.sync_flush_timeout_ms) * 1'000'000u;
   auto then_disk =
@@ -212,7 +212,7 @@ void Log::when_settled(std::uint64_t end,
           return;
         }
         for_disk_.add(end, disk_deadline, [so_far, finish = std::move(finish)](bool durable) {
-          finish(durable || so_far == PutOutcome::kNoReplica ? so_far : PutOutcome::kDiskTimeout);
+          finish(durable ? so_far : PutOutcome::kDiskTimeout);
         });
       };
   if (config_.sync_flush) {

@@ -48,7 +48,6 @@ struct PendingSend {
   proto::HeaderKind kind = proto::HeaderKind::kJson;
   bool oneway = false;
   std::int32_t answer_queue_id = 0;
-  bool waits = false;            ///< for the disk or for replicas
   bool one_id = false;           ///< its sender can count the ids of an inner batch on
   const Topic* topic = nullptr;  ///< of the record, which may be the retry, DLQ or delay topic
   HookedSend* hooked = nullptr;

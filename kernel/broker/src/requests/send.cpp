@@ -281,9 +281,8 @@ void SendProcessor::push(IoState& io,
                          const Target& target,
                          const tenon_record& record,
                          const SendProperties& sent) {
-  // What is not committed may vanish, so there WAIT=false counts for nothing.
-  const bool waits = s_.log.puts_wait() && (sent.wait_stored() || s_.log.commits());
-  if (waits && s_.log.waiting_puts() + io.batch.pending.size() >= s_.config.send_queue_max) {
+  if (s_.log.puts_wait() &&
+      s_.log.waiting_puts() + io.batch.pending.size() >= s_.config.send_queue_max) {
     // Java's bound of the send queue: here the puts that wait for the disk or for replicas.
     write_reply(request.connection->out(),
                 request.command,
@@ -294,7 +293,6 @@ void SendProcessor::push(IoState& io,
                               request.command.kind,
                               request.command.is_oneway(),
                               target.answer_queue_id,
-                              waits,
                               false,
                               target.topic,
                               target.hooked,
@@ -309,7 +307,7 @@ void SendProcessor::push(IoState& io,
   }
   s_.log.prepare_append(record.queue);
   io.batch.records.push_back(record);
-  if (waits && s_.config.sync_flush) {
+  if (s_.config.sync_flush) {
     io.batch.records.back().flags |= TENON_RECORD_WANT_DURABLE;
   }
 }

@@ -125,9 +125,7 @@ void SendProcessor::answer_batch(IoState& io,
       ThreadStats::add(io.stats.put_failed, 1);
       continue;
     }
-    if (send.waits) {
-      wait_upto = std::max(wait_upto, result.phys + result.bytes);
-    }
+    wait_upto = std::max(wait_upto, result.phys + result.bytes);
     answer_put(connection, send, batch.records[i], result, later);
     if (result.status == TENON_UNCHANGED) {  // a feature has kept it out of the log
       continue;
@@ -147,7 +145,7 @@ void SendProcessor::answer_batch(IoState& io,
   io.stats.send_latency.observe(took_us, n - later.size());
   ThreadStats::add(io.stats.put_count, messages);
   ThreadStats::add(io.stats.put_bytes, bytes);
-  if (wait_upto != 0) {
+  if (wait_upto != 0 && s_.log.puts_wait()) {
     answer_when_settled(connection, wait_upto, batch, io.stats.send_latency, std::move(later));
   }
 }
@@ -193,7 +191,7 @@ void SendProcessor::answer_put(const net::ConnectionPtr& connection,
   if (send.hooked != nullptr) {
     annotate(*send.hooked, result, answer.fields);
   }
-  if (send.waits) {
+  if (s_.log.puts_wait()) {
     answer.message_id = message_id;
     answer.uniq_key = send.uniq_key;
     later.push_back(std::move(answer));

@@ -183,11 +183,6 @@ Result<> parse_send_header(const proto::CommandView& command, SendHeader& out) {
   return ok();
 }
 
-bool SendProperties::wait_stored() const noexcept {
-  // Absent means true; everything but "true" in any case is false.
-  return wait.empty() || spells_true(wait);
-}
-
 SendProperties scan_properties(std::string_view text, const Triggers& triggers) noexcept {
   SendProperties p;
   p.features = triggers.always();
@@ -198,8 +193,6 @@ SendProperties scan_properties(std::string_view text, const Triggers& triggers) 
       p.tags = it.value();
     } else if (name == proto::prop::kKeys) {
       p.keys = it.value();
-    } else if (name == proto::prop::kWait) {
-      p.wait = it.value();
     } else if (name == proto::prop::kUniqKey) {
       p.uniq_key = it.value();
     } else if (name == proto::prop::kInnerMultiDispatch) {

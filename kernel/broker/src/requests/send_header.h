@@ -37,11 +37,8 @@ struct SendProperties {
   std::string_view tags{};
   std::string_view keys{};
   std::string_view uniq_key{};
-  std::string_view wait{};
   FeatureSet features = 0;  ///< those with a trigger among the properties
   bool names_lmqs = false;
-
-  bool wait_stored() const noexcept;
 };
 SendProperties scan_properties(std::string_view text, const Triggers& triggers = {}) noexcept;
 

@@ -20,11 +20,11 @@ inline Reply when_kept(
   }
   std::string kept;
   write_reply(kept, request.command, reply);
+  const char* const why =
+      log.commits() ? "not committed by a majority of the group, it may be lost; try again"
+                    : "the disk has not confirmed it in time, it may be lost; try again";
   std::string lost;
-  write_reply(lost,
-              request.command,
-              Reply::error(proto::ResponseCode::kServiceNotAvailable,
-                           "not committed by a majority of the group, it may be lost; try again"));
+  write_reply(lost, request.command, Reply::error(proto::ResponseCode::kServiceNotAvailable, why));
   log.when_settled(
       end,
       tenure,

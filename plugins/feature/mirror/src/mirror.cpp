@@ -116,7 +116,7 @@ Result<> Mirror::save(bool kept) {
   saved_end_ = put.phys + put.bytes;
   state_.changed = state_.moved = false;
   if (kept && !broker.log().await_kept(saved_end_)) {
-    return Error{Errc::kTimeout, "the replicas have not confirmed the mirror's state"};
+    return Error{Errc::kTimeout, "the disk or the replicas have not confirmed the mirror's state"};
   }
   return ok();
 }

@@ -218,7 +218,7 @@ Result<> PopService::await_kept(const Journaled& result) {
     return Error{static_cast<Errc>(result.status), "the POP journal cannot be written; try again"};
   }
   if (result.end != 0 && !broker_.log().await_kept(result.end)) {
-    return Error{Errc::kTimeout, "not committed by a majority of the group; try again"};
+    return Error{Errc::kTimeout, "the disk or the replicas have not confirmed it; try again"};
   }
   return ok();
 }

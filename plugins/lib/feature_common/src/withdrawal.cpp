@@ -192,7 +192,7 @@ std::optional<Reply> secure_log(const Log& log) {
   const std::uint64_t end = log.log_bounds().frame_end;
   if (!log.writable() || !log.await_kept(end)) {
     return Reply{proto::ResponseCode::kSystemError,
-                 "the replicas have not confirmed the end of the commit log"};
+                 "the disk or the replicas have not confirmed the end of the commit log"};
   }
   if (!log.wait_safe(end, kSecureTimeout) || !wait_dispatched(log) || !log.writable()) {
     return Reply{proto::ResponseCode::kSystemBusy, "the disk is behind; try again"};

@@ -239,7 +239,7 @@ TEST_SUITE("broker/overload") {
     CHECK(node.router.waiting_sends() == 0);
   }
 
-  TEST_CASE("a flush that stalls: 10 with all ids, and stored; WAIT=false is not kept waiting") {
+  TEST_CASE("a flush that stalls: 10 with all ids, and stored, also with WAIT=false") {
     // broker §23.18
     BrokerConfig config = patient();
     config.sync_flush = true;
@@ -249,12 +249,9 @@ TEST_SUITE("broker/overload") {
     HangingSync::hangs = true;
     Client c(node.server->port());
     const auto first = c.send(send_command({.body = "slow"}));
-    const auto quick = c.call(send_command({.properties = "WAIT\x01"
-                                                          "false"}));
-    CHECK(quick.code == 0);
-    CHECK(long_field(quick, "queueOffset") == 1);
+    const auto second = c.send(send_command({.properties = "WAIT\x01"
+                                                           "false"}));
     CHECK_FALSE(c.try_receive(first, 20ms).has_value());
-    const auto second = c.send(send_command({}));
     const auto full = c.call(send_command({}));  // two wait for the disk already
     CHECK(full.code == 2);
     CHECK(full.remark == "[OVERLOAD]system busy, start flow control for a while");
@@ -266,7 +263,7 @@ TEST_SUITE("broker/overload") {
     CHECK(long_field(answer, "queueOffset") == 0);
     CHECK(c.receive(second).code == 10);
     const auto pulled = c.call(pull_command({}));
-    CHECK(messages_of(pulled).size() == 3);
+    CHECK(messages_of(pulled).size() == 2);
     HangingSync::hangs = false;
   }
 

@@ -103,8 +103,6 @@ TEST_SUITE("broker/send_header") {
     CHECK(p.uniq_key == "u");
     CHECK(feature::delay_level_of(text) == 3);
     CHECK(feature::is_transactional(text));
-    CHECK_FALSE(p.wait_stored());
-    CHECK(scan_properties("").wait_stored());
     CHECK_FALSE(feature::delay_level_of("DELAY\x01x").has_value());
     CHECK_FALSE(
         feature::is_transactional("TRAN_MSG\x01"
