@@ -19,20 +19,22 @@ from tests.harness.pop_client import Consumer
 from tests.harness.setups import Alone, RaftGroup, SyncPair, seeds
 from tests.harness.workload import AGAIN, BUSY, KINDS, QUEUES, QUIET, Workload
 
+DEFAULT, ASYNC = {}, {"flush": "async"}
 SETUPS = {
-    "alone": (Alone, "sync"),
-    "unflushed": (Alone, "async"),
-    "pair": (SyncPair, "sync"),
-    "raft": (RaftGroup, "async"),
+    "alone": (Alone, DEFAULT),
+    "unflushed": (Alone, ASYNC),
+    "pair": (SyncPair, DEFAULT),
+    "raft": (RaftGroup, DEFAULT),
+    "raft-async": (RaftGroup, ASYNC),  # Raft waits for the disk all the same
 }
-IN_EVERY_RUN = {"alone/ext4", "alone/xfs", "unflushed/ext4", "pair/ext4", "raft/xfs"}
+IN_EVERY_RUN = {"alone/ext4", "alone/xfs", "unflushed/ext4", "pair/ext4", "raft/xfs", "raft-async/ext4"}
 
 
 def settings(rng, flush):
     return {
         "storage": {
             "options": {
-                "flush": flush,
+                **flush,
                 "flush_interval": rng.choice(("20ms", "500ms")),
                 "checksum_interval": rng.choice(("50ms", "1s")),
                 "queue_flush_interval": "50ms",
