@@ -14,6 +14,7 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
+from tests.bench import flush
 from tests.bench.common import clusters, row, table, tenon_bench
 from tests.harness import Broker, NameServer, alarms, runner, wait_for
 from tests.harness.audit import segment_path, segments
@@ -93,6 +94,7 @@ def main() -> int:
     p.add_argument("--count", type=int, default=1_000_000, help="messages of a run (1000000)")
     p.add_argument("--quick", action="store_true", help="one short run, to see that it works")
     a = p.parse_args()
+    print(flush.write_and_describe())
     if a.quick:
         a.runs, a.count = 1, 5000
     best = Figures()

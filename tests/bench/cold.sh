@@ -12,6 +12,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . tests/bench/cores.sh
+flush=$(python3 -B -m tests.bench.flush)
+export "${flush?}"
 bin=${TENON_BIN:-$PWD/build/release/bin}
 mib=${1:-4096}
 seconds=${2:-4}

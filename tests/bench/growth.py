@@ -14,6 +14,7 @@ import tempfile
 from collections.abc import Callable
 from typing import Any
 
+from tests.bench import flush
 from tests.harness import alarms, cluster, remoting
 
 RATIO_MAX = 15
@@ -72,6 +73,7 @@ def main() -> int:
     a = p.parse_args()
     if unknown := set(a.kinds) - set(KINDS):
         p.error(f"unknown kinds: {', '.join(sorted(unknown))}")
+    print(flush.write_and_describe())
     cluster.BIN = os.path.abspath(a.bin)
     idle, _ = measure("topics", 0)
     worst = 0.0

@@ -15,6 +15,7 @@ import sys
 import tempfile
 import time
 
+from tests.bench import flush
 from tests.bench.common import Failure, cpu, row, say, table
 from tests.harness import alarms, clients, cluster, runner
 from tests.interop.lib import grpc_sites
@@ -55,7 +56,7 @@ def measure(ctx: runner.Context, site: grpc_sites.Site, pid: int, a: argparse.Na
 
 
 def tenon(ctx: runner.Context) -> tuple[grpc_sites.Site, int]:
-    """With the default settings."""
+    """With the product's own sizes and threads, not the small ones of the tests."""
     namesrv, port = grpc_sites.NameServer(ctx).start(), cluster.free_port()
     broker = grpc_sites.Broker(ctx, namesrv)
     broker.config = {
@@ -87,6 +88,7 @@ def main() -> int:
             return grpc_sites.without_network(sys.orig_argv).returncode
         except clients.Missing as error:
             raise Failure(str(error))
+    print(flush.write_and_describe("RocketMQ"))
     results = []
     for start in (tenon, java):
         with tempfile.TemporaryDirectory(prefix="tenon-grpc-") as folder:

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
+from tests.bench import flush
 from tests.harness import alarms, done, filtering, remoting, runner
 
 EVENTS, BATCH, TARGET = 200_000, 200, 200_000
@@ -18,6 +19,7 @@ def cpu_seconds(broker: harness.Broker) -> float:
 
 @harness.case("events-of-200-bytes")
 def events(ctx: runner.Context) -> None:
+    print(flush.write_and_describe())
     config = filtering.config() | {"storage": {"options": {"commitlog_file": "64MiB"}}}
     broker = harness.Broker(ctx, None, config=config).start()
     broker.create_topic("T", 1)

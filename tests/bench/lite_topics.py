@@ -17,6 +17,7 @@ import sys
 import tempfile
 import time
 
+from tests.bench import flush
 from tests.bench.common import cpu
 from tests.harness import alarms, cluster, done, remoting
 from tests.harness.lite_client import NAME, Subscriber, delete, on_disk, put_each, put_parent
@@ -120,6 +121,7 @@ def main() -> int:
     a = p.parse_args()
     if a.alive <= 0 or a.alive % PER_CLIENT or a.total < 2 * a.alive:
         p.error(f"--alive is a multiple of {PER_CLIENT}, and at most half of --total")
+    print(flush.write_and_describe())
     cluster.BIN = os.path.abspath(a.bin)
     with tempfile.TemporaryDirectory(prefix="tenon-lite-topics-") as folder:
         config = (

@@ -15,6 +15,7 @@ import threading
 import time
 from typing import Any
 
+from tests.bench import flush
 from tests.bench.common import clusters, cpu, row, table, tenon_bench
 from tests.harness import Broker, NameServer, alarms, done, runner, wait_for
 from tests.harness.archive_site import COMPACT, LONG, Bucket, report, set_topic
@@ -197,6 +198,7 @@ def main() -> int:
     p.add_argument("--only", default="", help="one_topic, many_topics, compaction or many_queues")
     p.add_argument("--quick", action="store_true", help="a short run, to see that it works")
     a = p.parse_args()
+    print(flush.write_and_describe())
     count = 5000 if a.quick else a.count
     third = count // 3 // BATCH * BATCH
     parts: list[tuple[Any, ...]] = [

@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from tests.bench import flush
 from tests.bench.common import row, table, tenon_bench
 from tests.harness import alarms, remoting, runner, wait_for
 from tests.harness.mirrored import Site, mirror_of
@@ -72,6 +73,7 @@ def main() -> int:
     p.add_argument("--count", type=int, default=1_000_000, help="messages of each part (1000000)")
     p.add_argument("--quick", action="store_true", help="a short run, to see that it works")
     a = p.parse_args()
+    print(flush.write_and_describe())
     count = 5000 if a.quick else a.count
     with tempfile.TemporaryDirectory(prefix="tenon-mirror-") as folder:
         ctx = runner.Context(None, "mirror", folder)

@@ -8,6 +8,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . tests/bench/cores.sh
+flush=$(python3 -B -m tests.bench.flush)
+export "${flush?}"
 bin=${TENON_BIN:-$PWD/build/release/bin}
 folder=$(mktemp -d "${TMPDIR:-/tmp}/tenon-overload-XXXXXX")
 broker=

@@ -1,6 +1,6 @@
 """Measures a Raft group of three on this machine and prints Markdown: the pause that a producer of our SDK sees after
-the leader's SIGKILL and during a transfer, and the rate at 1 KiB against one node with synchronous flush and against
-the official Java DLedger group. All brokers have their default settings; `tenon bench send` loads them all.
+the leader's SIGKILL and during a transfer, and the rate at 1 KiB against one node and against the official Java DLedger
+group. All brokers have their default settings; `tenon bench send` loads them all.
 
 Ends with 1 if a target is missed. --quick: only to see that it works.
 """
@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from tests.bench import flush
 from tests.harness import Broker, NameServer, alarms, cluster, free_port, runner, tool, wait_for
 from tests.harness.pair import succeeds
 from tests.harness.raft_group import Group, Traffic, raft
@@ -76,7 +77,6 @@ def one_node(ctx: Any) -> Any:
     namesrv = NameServer(ctx).start()
     broker = Broker(ctx, namesrv)
     use_defaults(broker)
-    broker.config["storage"]["options"]["flush"] = "sync"
     broker.start()
     return namesrv
 
@@ -103,11 +103,12 @@ def dledger_group(ctx: Any) -> Any:
     return namesrv
 
 
-def rate(start: Callable[[Any], Any], count: int, args: argparse.Namespace) -> dict[str, float]:
+def rate(start: Callable[[Any], Any], count: int, args: argparse.Namespace) -> dict[str, Any]:
     """The best run against the brokers that start() registers with the name server that it returns."""
     with scene() as ctx:
         namesrv = start(ctx)
         wait_for("a master", lambda: 0 in namesrv.brokers())
+        syncs = (flush.rocketmq_syncs if start is dledger_group else flush.tenon_syncs)(namesrv.brokers()[0])
         time.sleep(1)
         runs: list[dict[str, float]] = []
         window = args.window
@@ -132,7 +133,7 @@ def rate(start: Callable[[Any], Any], count: int, args: argparse.Namespace) -> d
                 window //= 2
             else:
                 runs.append(dict(json.loads(succeeds(done)), window=window))
-    return max(runs, key=lambda run: run["msg_per_s"])
+    return max(runs, key=lambda run: run["msg_per_s"]) | {"syncs": flush.cell(syncs)}
 
 
 def main() -> int:
@@ -152,14 +153,14 @@ def main() -> int:
     kills, transfers = pauses(args.rounds)
     rates = {
         "three Raft nodes": rate(lambda ctx: default_group(ctx).namesrv, args.count, args),
-        "one node, synchronous flush": rate(one_node, args.count, args),
+        "one node": rate(one_node, args.count, args),
     }
     if not args.no_java:
         rates["three DLedger nodes, Java 4.9.7"] = rate(dledger_group, args.count // 3, args)
-    print("| 1 KiB | in flight | messages/s | p50 ms | p99 ms |\n|---|---|---|---|---|")
+    print("| 1 KiB | syncs | in flight | messages/s | p50 ms | p99 ms |\n|---|---|---|---|---|---|")
     for name, run in rates.items():
         print(
-            f"| {name} | {run['window']} | {run['msg_per_s']:.0f} | {run['p50_us'] / 1000:.1f} | "
+            f"| {name} | {run['syncs']} | {run['window']} | {run['msg_per_s']:.0f} | {run['p50_us'] / 1000:.1f} | "
             f"{run['p99_us'] / 1000:.1f} |"
         )
 
@@ -178,7 +179,7 @@ def main() -> int:
         ("three nodes against DLedger", f"{ours / theirs:.1f} times", "at least 3 times", ours >= 3 * theirs)
         for theirs in java
     ]
-    print("\n| | measured | target | met |\n|---|---|---|---|")
+    print("\n| three Raft nodes, which sync | measured | target | met |\n|---|---|---|---|")
     for what, measured, wanted, met in rows:
         print(f"| {what} | {measured} | {wanted} | {'yes' if met else 'NO'} |")
     return 0 if args.quick or all(row[3] for row in rows) else 1

@@ -11,6 +11,7 @@ import statistics
 import sys
 import tempfile
 
+from tests.bench import flush
 from tests.bench.common import clusters, cpu, run, tenon_bench
 from tests.harness import alarms, remoting
 
@@ -63,6 +64,7 @@ def main():
     p.add_argument("--count", type=int, default=60000, help="messages of a slice")
     p.add_argument("--bar", type=float, default=0.03)
     a = p.parse_args()
+    print(flush.write_and_describe())
     sends = {"send 1 KiB, 4 connections × 32": (4, 32, 1024, a.count), "send 128 B, 4 connections × 64": (4, 64, 128, 2 * a.count),
              "send 128 B, 1 connection × 1": (1, 1, 128, max(a.count // 10, 1000))}
     client = a.client or a.present

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 
+from tests.bench import flush
 from tests.harness import alarms, cluster, remoting
 
 ROLLS, BAR_MS = 20, 5
@@ -49,6 +50,7 @@ def main():
     p.add_argument("--delete", action="store_true", help="retention deletes the full files every 2 s")
     p.add_argument("--runs", type=int, default=3, help="each on a new store (3)")
     a = p.parse_args()
+    print(flush.write_and_describe())
     longest = 0
     for _ in range(a.runs):
         os.sync()

@@ -12,6 +12,7 @@ import statistics
 import sys
 import tempfile
 
+from tests.bench import flush
 from tests.bench.common import BIN, clusters, java_client, row, run, run_json, table
 from tests.harness import alarms
 
@@ -77,7 +78,7 @@ def per_cpu(d):
 
 def report(a, results):
     """@return whether all bars are met"""
-    print(f"Median of {a.runs}; client and broker on one machine of {os.cpu_count()} cores over loopback; asynchronous flush; the clients take turns; defaults of both clients, one connection.")
+    print(f"Median of {a.runs}; client and broker on one machine of {os.cpu_count()} cores over loopback; the clients take turns; defaults of both clients, one connection.")
     bars = []
     for title, (us, them) in results.items():
         table(title, "Tenon msg/s", "Java msg/s", "Tenon msg per CPU s of the client", "Java", "ratio")
@@ -106,6 +107,7 @@ def main():
     p.add_argument("--brokers", default="tenon,java", help="against which, tenon,java")
     p.add_argument("--quick", action="store_true", help="one run, two seconds, 50 000 messages: only to see that it works")
     a = p.parse_args()
+    print(flush.write_and_describe("The Java broker" if "java" in a.brokers else ""))
     if a.quick:
         a.runs, a.seconds, a.count = 1, 2, 50_000
     folder = tempfile.mkdtemp(prefix="tenon-sdk-compare-")

@@ -11,6 +11,7 @@ import statistics
 import sys
 import tempfile
 
+from tests.bench import flush
 from tests.bench.common import BIN, cpu, row, run_json, table
 from tests.harness import alarms
 from tests.harness.secured import APPLICATION, Secured
@@ -52,6 +53,7 @@ def main() -> int:
     p.add_argument("--seconds", type=int, default=2, help="length of one measurement (2)")
     p.add_argument("--in-flight", type=int, default=256, help="sends that wait for their response (256)")
     a = p.parse_args()
+    print(flush.write_and_describe())
     runs = [
         {name: measure(tls, acl, a.seconds, a.in_flight) for name, (tls, acl, _) in SETUPS.items()}
         for _ in range(a.runs)

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.bench import flush
 from tests.bench.common import BIN, Failure, clusters, row, run_json, say, table
 from tests.bench.compare import machine
 from tests.bench.compare.report import digits
@@ -62,6 +63,7 @@ class Broker(sites.Tenon):
 class Cost:
     """Times are in microseconds for a message."""
 
+    syncs: bool
     rate: float
     threads: list[tuple[float, str]]  # the busiest first
     append: float
@@ -87,7 +89,8 @@ def measure(broker: Broker, load: Callable[[], int]) -> Cost:
     rate = count / (time.monotonic() - began)
     machine.wait_until_quiet(broker.pids)
     threads = [((used - before.get(key, 0)) / count * 1e6, key[1]) for key, used in broker.thread_seconds().items()]
-    return Cost(rate, sorted(threads, reverse=True), (broker.append_seconds() - appended) / count * 1e6)
+    append = (broker.append_seconds() - appended) / count * 1e6
+    return Cost(flush.tenon_syncs(broker.master()), rate, sorted(threads, reverse=True), append)
 
 
 def remoting_loads(broker: Broker, count: int) -> Iterator[tuple[str, Callable[[], int]]]:
@@ -134,14 +137,14 @@ def grpc_loads(broker: Broker, count: int) -> Iterator[tuple[str, Callable[[], i
 
 def report(costs: dict[str, Cost]) -> None:
     print(machine.conditions())
-    table("Load", "Stage", "µs a message", "Bound, messages a second")
+    table("Load", "Syncs", "Stage", "µs a message", "Bound, messages a second")
     for title, cost in costs.items():
         for stage, us in sorted(cost.stages().items(), key=lambda item: -item[1]):
-            row(title, stage, digits(float(f"{us:.2g}")), digits(float(f"{1e6 / us:.2g}")))
-    table("Load", "Messages a second", "Broker CPU, µs", "Shares of its threads, %")
+            row(title, flush.cell(cost.syncs), stage, digits(float(f"{us:.2g}")), digits(float(f"{1e6 / us:.2g}")))
+    table("Load", "Syncs", "Messages a second", "Broker CPU, µs", "Shares of its threads, %")
     for title, cost in costs.items():
         shares = (f"{name} {us / cost.total * 100:.0f}" for us, name in cost.threads if us >= SHARE_SHOWN * cost.total)
-        row(title, digits(cost.rate), digits(cost.total), ", ".join(shares))
+        row(title, flush.cell(cost.syncs), digits(cost.rate), digits(cost.total), ", ".join(shares))
 
 
 def main() -> int:
@@ -155,6 +158,7 @@ def main() -> int:
         p.error(f"--runs must be positive, and --messages at least {CLIENTS}")
     plan = [("alone", remoting_loads, 5), ("raft", remoting_loads, 5)] if "remoting" in args.protocols else []
     plan += [("alone", grpc_loads, 1)] if "grpc" in args.protocols else []
+    flush.write_async()
     costs = {}
     for setup, loads, factor in plan:
         with contextlib.ExitStack() as cleanup:

@@ -12,6 +12,7 @@ import sys
 import tempfile
 import time
 
+from tests.bench import flush
 from tests.harness import alarms, cluster, remoting
 
 TOPIC, QUEUES = "TimerBench", 4
@@ -116,6 +117,7 @@ def main():
     p.add_argument("--pending", type=int)
     p.add_argument("--count", type=int, help="messages that are measured")
     a = p.parse_args()
+    print(flush.write_and_describe())
     with tempfile.TemporaryDirectory(prefix="tenon-timer-bench-") as folder:
         server = cluster.Tenon(folder).start()
         try:

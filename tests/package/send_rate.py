@@ -10,6 +10,8 @@ import subprocess
 import sys
 import tempfile
 
+from tests.bench import flush
+
 ROUNDS = 9
 TARGET = 0.95
 
@@ -29,6 +31,7 @@ def rate(directory: str) -> float:
 
 
 def main(debian: str, tarball: str) -> None:
+    print(flush.write_and_describe())
     rates: dict[str, list[float]] = {debian: [], tarball: []}
     for number in range(ROUNDS):
         for directory in (debian, tarball) if number % 2 else (tarball, debian):

@@ -10,6 +10,7 @@ import sys
 import time
 from pathlib import Path
 
+from tests.bench import flush
 from tests.bench.common import Failure, clusters, say
 from tests.harness import alarms
 
@@ -72,6 +73,7 @@ def arguments() -> argparse.Namespace:
 
 
 def compare(args: argparse.Namespace, failures: list[str]) -> Results:
+    flush.write_async()
     results = Results(conditions() + (" Nothing was warmed up, so the rates mean little." if args.quick else ""))
     try:
         args.json.parent.mkdir(parents=True, exist_ok=True)

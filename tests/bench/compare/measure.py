@@ -145,6 +145,7 @@ class Runner:
             "msg_per_s": figures["count"] / figures["seconds"],
             "cpu_us": (machine.cpu_seconds(system.pids) - before) * 1e6,
             "memory_mb": peak_kb.result() * 1024 / 1e6,
+            "syncs": system.syncs(self.topic),
             "client": self.variant if system.clients else "",
         }
 

@@ -3,6 +3,7 @@
 import statistics
 from pathlib import Path
 
+from tests.bench import flush
 from tests.bench.common import Failure
 
 from . import ratio
@@ -31,10 +32,11 @@ def digits(value: float | None) -> str:
 
 
 def names(results: Results, entrant: Entrant, name: str) -> dict[str, str]:
-    client = results.runs(entrant, name)[0]["client"]
+    run = results.runs(entrant, name)[0]
     return {
         "Line": ("" if entrant.table == "alone" else "threefold: ") + LINES[name].title,
-        "System": entrant.title + (f", {client}" if client else ""),
+        "System": entrant.title + (f", {run['client']}" if run["client"] else ""),
+        "Syncs": flush.cell(run["syncs"]),
     }
 
 

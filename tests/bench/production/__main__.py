@@ -6,6 +6,7 @@ fails, the others go on with a new broker, and the exit code is 1. TMPDIR select
 
 import argparse
 import contextlib
+import itertools
 import math
 import os
 import resource
@@ -15,6 +16,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from tests.bench import flush
 from tests.bench.common import BIN, Failure, clusters
 from tests.bench.compare import kafka
 from tests.bench.compare.isolate import keep_to_loopback
@@ -95,7 +97,8 @@ class Runner(contextlib.ExitStack):
         try:
             if self.system in line.without:
                 raise Unable(line.without[self.system])
-            for figure in line.measure(self.site_for(line.stage)):
+            site = self.site_for(line.stage)
+            for figure in itertools.chain([results.Figure("syncs", flush.cell(site.syncs()))], line.measure(site)):
                 print(f"{self.label}, {name}: {figure.name}: {figure.text()}", flush=True)
                 figures.append(figure._asdict())
         except Unable as reason:
@@ -119,6 +122,7 @@ def prepare(args: argparse.Namespace) -> None:
         signal.signal(number, lambda number, _: sys.exit(128 + number))
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    flush.write_async()
     os.environ["PATH"] += ":/usr/sbin"
     if "kafka" in args.systems:
         kafka.java()

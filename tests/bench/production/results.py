@@ -10,7 +10,7 @@ from tests.bench.common import Failure, row, table
 
 class Figure(NamedTuple):
     name: str  # with its unit
-    value: float | str  # A text says why there is no number.
+    value: float | str  # A text is a yes or no, or says why there is no number.
     is_count: bool = False  # A count hardly depends on what else the machine does.
 
     def text(self) -> str:

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.bench import flush
 from tests.bench.common import Failure, clusters, run, say
 from tests.bench.compare import kafka
 from tests.harness import done, remoting, web
@@ -80,6 +81,10 @@ class Site(abc.ABC):
 
     @abc.abstractmethod
     def add_topics(self, names: list[str], queues: int) -> None: ...
+
+    @abc.abstractmethod
+    def syncs(self) -> bool:
+        """Asks the master whether it has a message on disk before it acknowledges it."""
 
     def store(self, node: int = 0) -> Path:
         return self.folder / str(node) / "store"
@@ -271,6 +276,9 @@ class Tenon(RemotingSite):
         argv = [self.args.bin / "tenon-broker", "--config", config]
         self.pids[node] = self.spawn(config.stem, argv, self.addresses[node])
 
+    def syncs(self) -> bool:
+        return flush.tenon_syncs(self.addresses[self.master])
+
     def restart(self) -> None:
         """A broker takes sends a moment before it serves its metrics."""
         super().restart()
@@ -306,6 +314,9 @@ class Java(RemotingSite):
             self.start_node(node)
         self.find_master()
 
+    def syncs(self) -> bool:
+        return flush.rocketmq_syncs(self.addresses[self.master])
+
     def end_master(self, how: signal.Signals) -> float:
         read = super().end_master(how)
         Path(self.brokers[self.master].folder, "broker.pid").unlink()
@@ -331,6 +342,10 @@ class Kafka(Site):
             return None
 
         clusters.wait_for("Kafka leads its partitions", serves, PATIENCE, 0.1)
+
+    def syncs(self) -> bool:
+        self.create("Warm")  # All topics have the same settings.
+        return self.system.syncs("Warm0")
 
     def store(self, node: int = 0) -> Path:
         return self.folder / f"kafka{node}"
