@@ -26,12 +26,11 @@ int main(int argc, char** argv) {
                    r.error().outcome_unknown ? " (may be stored)" : "");
       return 1;
     }
-    std::printf("sent %s to %s/%d at offset %lld%s\n",
+    std::printf("sent %s to %s/%d at offset %lld\n",
                 r->id.c_str(),
                 r->queue.broker.c_str(),
                 r->queue.id,
-                static_cast<long long>(r->queue_offset),
-                r->durable() ? "" : " (stored, not as safe as promised)");
+                static_cast<long long>(r->queue_offset));
   }
   // [/send]
 }

@@ -96,7 +96,6 @@ void forms(const Setup& s) {
     CHECK_THAT(blocking->offset_id.size() == 32);
     CHECK_THAT(blocking->queue.topic == topic && blocking->queue.id >= 0);
     CHECK_THAT(blocking->queue_offset == 0);
-    CHECK_THAT(blocking->durable());
   }
 
   std::mutex mutex;

@@ -27,9 +27,9 @@ def auto_batch(ctx):
 def not_ok(ctx):
     """A synchronous master without a slave stores each message and confirms none."""
     site = Site(ctx, config={"replication": {"plugin": "tenon.replication.sync"}})
-    result = site.json(*SMALL, "-n", 50, "--warmup", 0)
-    assert (result["messages"], result["errors"], result["not_ok"]) == (50, 0, 50)
-    assert "not ok   5 " in site(*SMALL, "-n", 5, "--warmup", 0).out
+    result = site.json(*SMALL, "-n", 50, "--warmup", 0, code=1)
+    assert (result["messages"], result["errors"], result["not_ok"]) == (0, 50, 50)
+    assert "SLAVE_NOT_AVAILABLE" in site(*SMALL, "-n", 5, "--warmup", 0, code=1).out
 
 
 @case("bench-open-loop")

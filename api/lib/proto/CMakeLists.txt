@@ -74,4 +74,5 @@ tenon_library(proto LAYER 2
     include/tenon/proto/properties.h
     include/tenon/proto/registration.h
     include/tenon/proto/remark_kind.h
-    include/tenon/proto/tag_expression.h)
+    include/tenon/proto/tag_expression.h
+    include/tenon/proto/unconfirmed.h)

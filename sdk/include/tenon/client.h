@@ -45,9 +45,10 @@ typedef enum tenon_client_code {
   TENON_CLIENT_CANCELLED = 5, /* the object was closed */
   TENON_CLIENT_CONFLICT = 6,  /* the group is open already in this client */
   TENON_CLIENT_NOT_FOUND = 7, /* no such topic, plug-in */
-  TENON_CLIENT_BAD_ANSWER = 8,       /* the answer cannot be understood */
-  TENON_CLIENT_UNSUPPORTED = 9,      /* not offered by this library or this server */
-  TENON_CLIENT_INTERNAL = 10,        /* a bug, or no memory */
+  TENON_CLIENT_BAD_ANSWER = 8,   /* the answer cannot be understood */
+  TENON_CLIENT_UNSUPPORTED = 9,  /* not offered by this library or this server */
+  TENON_CLIENT_INTERNAL = 10,    /* a bug, or no memory */
+  TENON_CLIENT_UNCONFIRMED = 11, /* the broker's disk or replica has not confirmed the message */
   TENON_CLIENT_MESSAGE_ILLEGAL = 13, /* the message breaks a limit; nothing was sent */
   TENON_CLIENT_CONNECT = 10001,      /* no connection to the broker; nothing was sent */
   TENON_CLIENT_TIMEOUT = 10002,      /* no answer in time */
@@ -172,14 +173,13 @@ typedef struct tenon_message {
   const tenon_message_queue* queue; /* exactly this one */
   tenon_select_fn select;           /* chooses the queue */
   void* select_arg;
-  int32_t no_wait;  /* 1: the answer does not wait for what the broker promises (flush, replica) */
+  int32_t no_wait;  /* 1: RocketMQ, but not Tenon, answers without waiting for disk and replica */
   int32_t reserved; /* 0 */
 } tenon_message;
 
 typedef struct tenon_receipt {
   size_t size;
-  int32_t
-      status; /* 0 stored as promised; stored, but: 1 not on disk in time, 2 not replicated in time, 3 no replica */
+  int32_t status; /* always 0 */
   int32_t queue_id;
   int64_t queue_offset;
   char id[128];        /* that consumers see */
@@ -202,8 +202,9 @@ typedef struct tenon_producer_options {
   uint64_t max_body_bytes;      /* 0: 4 MiB */
   /* 1, 2: avoids brokers that were slow or failed, as RocketMQ 4.9, RocketMQ 5; 0: only retries do */
   int32_t fault_tolerance;
-  int32_t retry_not_stored_ok; /* 1: a status other than 0 is tried on another broker; duplicates */
-  int32_t retry_busy;          /* 1: SYSTEM_BUSY is retried like other codes */
+  int32_t
+      retry_not_stored_ok; /* 1: blocking sends retry after TENON_CLIENT_UNCONFIRMED; duplicates */
+  int32_t retry_busy;      /* 1: SYSTEM_BUSY is retried like other codes */
   int32_t default_topic_queues;       /* per broker, of a topic created by sending; 0: 4 */
   const char* create_topic_key;       /* what such a topic is made like; NULL: "TBW102" */
   const struct tenon_send_hook* hook; /* sees every attempt of every send; NULL: nobody */

@@ -130,7 +130,6 @@ tenon_message_queue shown(const Queue& queue) noexcept {
 tenon_receipt receipt_of(const Receipt& from) noexcept {
   tenon_receipt out{};
   out.size = sizeof out;
-  out.status = static_cast<std::int32_t>(from.status);
   out.queue_id = from.queue.id;
   out.queue_offset = from.queue_offset;
   const std::string_view ids = from.id;

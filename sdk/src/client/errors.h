@@ -32,6 +32,8 @@ inline Error about(Error error,
 Error from_call(const tenon::Error& e, std::string_view broker);
 /// An answer with a code other than success.
 Error from_answer(std::int32_t code, std::string_view remark, std::string_view broker);
+/// The same of a send, whose message may be stored all the same.
+Error from_send_answer(std::int32_t code, std::string_view remark, std::string_view broker);
 /// Whether a server has rejected the account, or its right to do this.
 bool is_access_denied(const Error& error) noexcept;
 /// Anything else: plug-in host, codecs.

@@ -3,7 +3,7 @@
 #include "client/errors.h"
 
 #include "tenon/proto/remark_kind.h"
-#include "tenon/sdk/message.h"
+#include "tenon/proto/unconfirmed.h"
 
 namespace tenon::sdk {
 namespace {
@@ -33,6 +33,8 @@ class Category final : public std::error_category {
         return "not supported";
       case Errc::kInternal:
         return "internal error";
+      case Errc::kUnconfirmed:
+        return "not confirmed";
       case Errc::kMessageIllegal:
         return "message illegal";
       case Errc::kConnect:
@@ -109,6 +111,17 @@ Error from_answer(std::int32_t code, std::string_view remark, std::string_view b
   return out;
 }
 
+Error from_send_answer(std::int32_t code, std::string_view remark, std::string_view broker) {
+  const auto cause = proto::unconfirmed_cause(code);
+  if (!cause) {
+    return from_answer(code, remark, broker);
+  }
+  Error out = make_error(Errc::kUnconfirmed, std::string(*cause), broker);
+  out.response = code;
+  out.outcome_unknown = true;
+  return out;
+}
+
 bool is_access_denied(const Error& error) noexcept {
   return error.response == proto::ResponseCode::kNoPermission ||
          (error.response > 0 && proto::denies(proto::remark_kind(error.remark)));
@@ -116,20 +129,6 @@ bool is_access_denied(const Error& error) noexcept {
 
 Error from_base(const tenon::Error& e, Errc code) {
   return make_error(code, e.detail);
-}
-
-std::string_view to_string(SendStatus status) noexcept {
-  switch (status) {
-    case SendStatus::kOk:
-      return "SEND_OK";
-    case SendStatus::kFlushDiskTimeout:
-      return "FLUSH_DISK_TIMEOUT";
-    case SendStatus::kFlushSlaveTimeout:
-      return "FLUSH_SLAVE_TIMEOUT";
-    case SendStatus::kSlaveNotAvailable:
-      return "SLAVE_NOT_AVAILABLE";
-  }
-  return "?";
 }
 
 }  // namespace tenon::sdk

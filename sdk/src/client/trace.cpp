@@ -119,7 +119,7 @@ void TraceLog::sent(std::int64_t begin_ms, const SendAttempt& attempt, const Rec
                     std::to_string(attempt.cost.count()),
                     type_text(attempt.kind),
                     receipt.offset_id,
-                    flag_text(receipt.durable())}),
+                    flag_text(true)}),
       attempt.id,
       attempt.keys);
 }

@@ -29,7 +29,7 @@ bool may_concern_one_message(const Error& error) noexcept {
   if (error.response == Code::kSystemError) {  // also what Java brokers say of some sizes
     return !error.outcome_unknown && !is_about_all_sends(error.remark);
   }
-  return error.response >= 0 && error.response != Code::kSystemBusy &&
+  return error.is(Errc::kRefused) && error.response != Code::kSystemBusy &&
          error.response != Code::kNoPermission && error.response != Code::kServiceNotAvailable &&
          error.response != Code::kTopicNotExist;
 }

@@ -375,6 +375,7 @@ void ProducerCore::start(Message&& message,
     op->extra_properties = extras->properties;
     op->extra_flags = extras->sys_flag;
     op->header.reply = extras->reply;
+    op->unconfirmed = extras->unconfirmed;
   }
   if (how.queue == nullptr && how.select != nullptr) {
     op->deferred =

@@ -39,6 +39,10 @@ bool should_retry(const RetryRules& rules,
   if (remaining_ms < 1) {
     return false;
   }
+  // Trap: the master has the message, so sending it again duplicates it (client §4.6).
+  if (failure.is(Errc::kUnconfirmed)) {
+    return rules.form == SendForm::kBlocking && rules.retry_unconfirmed;
+  }
   if (failure.response >= 0) {
     // The asynchronous forms of Java do not retry what a broker answered.
     return rules.form == SendForm::kBlocking && is_retried_code(failure.response, rules.retry_busy);

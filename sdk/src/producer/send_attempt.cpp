@@ -349,12 +349,12 @@ void ProducerCore::on_answer(SendOp* op, tenon::Result<net::RpcAnswer> answer) {
 }
 
 void ProducerCore::on_response(SendOp* op, const proto::CommandView& response) {
-  using Code = proto::ResponseCode;
-  const bool stored = response.code == Code::kSuccess || response.code == Code::kFlushDiskTimeout ||
-                      response.code == Code::kSlaveNotAvailable ||
-                      response.code == Code::kFlushSlaveTimeout;
-  if (!stored) {
-    on_failure(op, from_answer(response.code, response.remark, broker_name(*op)));
+  if (response.code != proto::ResponseCode::kSuccess) {
+    Error error = from_send_answer(response.code, response.remark, broker_name(*op));
+    if (op->unconfirmed && error.is(Errc::kUnconfirmed)) {
+      *op->unconfirmed = make_receipt(*op, response);
+    }
+    on_failure(op, std::move(error));
     return;
   }
   report(*op, 0);
@@ -363,31 +363,13 @@ void ProducerCore::on_response(SendOp* op, const proto::CommandView& response) {
   }
   Result<Receipt> result(make_receipt(*op, response));
   see_end(*op, result, !op->seen || response.field(proto::prop::kTraceSwitch) != "false");
-  // Trap: 10, 11 and 12 mean stored; sending again duplicates, so only if asked for (client §4.6).
-  if (response.code != Code::kSuccess && options_.retry_not_stored_ok &&
-      op->form == SendForm::kBlocking && !op->fixed_queue && !op->by_key &&
-      op->attempts < attempts_max(*op) && remaining_ms(*op) > 0) {
-    op->outcome_unknown = true;
-    op->last_broker = broker_name(*op);
-    op->unpack();
-    attempt(op);
-    return;
-  }
   complete(op, std::move(result));
 }
 
 Receipt ProducerCore::make_receipt(const SendOp& op, const proto::CommandView& response) const {
-  using Code = proto::ResponseCode;
   Receipt r{.id = op.id,
             .offset_id = std::string(response.field("msgId").value_or("")),
             .queue = {shown_topic(op), broker_name(op), op.header.queue_id}};
-  if (response.code == Code::kFlushDiskTimeout) {
-    r.status = SendStatus::kFlushDiskTimeout;
-  } else if (response.code == Code::kFlushSlaveTimeout) {
-    r.status = SendStatus::kFlushSlaveTimeout;
-  } else if (response.code == Code::kSlaveNotAvailable) {
-    r.status = SendStatus::kSlaveNotAvailable;
-  }
   for (const proto::Field& f : response.fields) {
     if (f.key == "queueId") {
       r.queue.id = proto::parse_int(f.value).value_or(r.queue.id);
@@ -455,6 +437,7 @@ void ProducerCore::on_failure(SendOp* op, Error error) {
   rules.fixed_queue = op->fixed_queue || op->by_key;
   rules.attempts_max = attempts_max(*op);
   rules.retry_busy = options_.retry_busy;
+  rules.retry_unconfirmed = options_.retry_not_stored_ok;
   rules.may_switch = op->may_switch;
   if (should_retry(rules, error, op->attempts, remaining_ms(*op))) {
     op->last_broker = name;

@@ -177,8 +177,7 @@ void ProducerCore::see_result(const SendOp& op,
                      sent_body_bytes(op, index),
                      std::chrono::microseconds((client_.clock().mono_ns() - op.begin_ns) / 1'000));
   }
-  // Trap: a send that ended in an error leaves no record, one with another status does (client
-  // §4.16).
+  // Trap: a send that ended in an error leaves no record (client §4.16).
   if (tracer_ != nullptr && traced && result && !attempt.oneway &&
       tracer_->log->traces(attempt.topic)) {
     tracer_->log->sent(op.seen_ms, attempt, *result);

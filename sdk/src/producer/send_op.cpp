@@ -52,6 +52,7 @@ void SendOp::reset() {
   sharding_key.clear();
   extra_properties.clear();
   extra_flags = 0;
+  unconfirmed.reset();
   deferred.reset();
   header = SendHeader();
   fixed_queue = false;

@@ -50,6 +50,8 @@ struct SendExtras {
   std::int32_t sys_flag = 0;
   bool reply = false;
   bool prepared = false;  ///< hooks have added their properties, on the thread of the caller
+  /// Learns where the message is if the send ends with kUnconfirmed; must not be read otherwise.
+  std::shared_ptr<Receipt> unconfirmed{};
 };
 
 struct SendOp {
@@ -74,8 +76,9 @@ struct SendOp {
   std::string properties{};
   std::string id{};  ///< UNIQ_KEY; batch: joined by commas
   std::string sharding_key{};
-  std::string extra_properties{};  ///< in wire form, behind those of the message
-  std::int32_t extra_flags = 0;    ///< of sysFlag
+  std::string extra_properties{};          ///< in wire form, behind those of the message
+  std::int32_t extra_flags = 0;            ///< of sysFlag
+  std::shared_ptr<Receipt> unconfirmed{};  ///< as in SendExtras
   std::unique_ptr<Deferred> deferred{};
   SendHeader header{};
 

@@ -22,7 +22,6 @@ std::int64_t ReceiptRef::queue_offset() const noexcept {
 }
 
 void ReceiptRef::copy_to(Receipt& out) const {
-  out.status = status();
   out.id = id_;
   out.offset_id = offset_id();
   out.queue = queue();

@@ -121,6 +121,7 @@ SendExtras TransactionCore::extras() const {
                  std::to_string(options_.first_check_after.count()));
   }
   out.sys_flag = proto::sys_flag::kTransactionPrepared;
+  out.unconfirmed = std::make_shared<Receipt>();
   return out;
 }
 
@@ -159,6 +160,9 @@ Result<TransactionReceipt> TransactionCore::send(Message message, const SendOpti
   const auto running = begin_running();
   auto half = producer_->send(Message(message), how, &extra);
   if (!half) {
+    if (half.error().is(Errc::kUnconfirmed)) {
+      roll_back(message, *extra.unconfirmed);
+    }
     return std::move(half).error();
   }
   name_running(*running, *half);
@@ -176,26 +180,47 @@ void TransactionCore::start(Message message,
   const SendExtras extra = extras();
   producer_->start(
       std::move(message),
-      [self = shared_from_this(), pending, running = begin_running()](Result<Receipt> half) {
-        if (!half) {
+      [self = shared_from_this(),
+       pending,
+       running = begin_running(),
+       unconfirmed = extra.unconfirmed](Result<Receipt> half) {
+        if (half) {
+          self->name_running(*running, *half);
+          self->post([self, pending, receipt = std::move(*half), running]() mutable {
+            pending->call(self->finish(pending->message, std::move(receipt), *running));
+          });
+        } else if (half.error().is(Errc::kUnconfirmed)) {
+          self->post([self, pending, unconfirmed, error = std::move(half).error()] {
+            self->roll_back(pending->message, *unconfirmed);
+            pending->call(error);
+          });
+        } else {
           pending->call(std::move(half).error());
-          return;
-        }
-        self->name_running(*running, *half);
-        // The local transaction may block: not on this thread.
-        auto receipt = std::make_shared<Receipt>(std::move(*half));
-        self->waiting_.fetch_add(1);
-        const bool posted = self->pool_->post([self, pending, receipt, running] {
-          self->waiting_.fetch_sub(1);
-          pending->call(self->finish(pending->message, std::move(*receipt), *running));
-        });
-        if (!posted) {
-          self->waiting_.fetch_sub(1);
         }
       },
       how,
       SendForm::kAsync,
       &extra);
+}
+
+/// The local transaction may block, and on_end is promised its thread.
+void TransactionCore::post(std::function<void()> work) {
+  waiting_.fetch_add(1);
+  const bool posted = pool_->post([self = shared_from_this(), work = std::move(work)] {
+    self->waiting_.fetch_sub(1);
+    work();
+  });
+  if (!posted) {
+    waiting_.fetch_sub(1);
+  }
+}
+
+/// Or a check-back could commit it, once the program has repeated the transaction.
+void TransactionCore::roll_back(const Message& message, const Receipt& half) {
+  make_known(message.topic);
+  if (auto end = announce_end(message, half, TxState::kRollback, {})) {
+    tell(half, std::move(*end));
+  }
 }
 
 Result<TransactionReceipt> TransactionCore::finish(const Message& message,
@@ -204,16 +229,12 @@ Result<TransactionReceipt> TransactionCore::finish(const Message& message,
   make_known(message.topic);
   TransactionReceipt out;
   std::string remark;
-  if (half.durable()) {
-    try {
-      out.local = execute_(message, half);
-    } catch (const std::exception& e) {
-      remark = std::string("executeLocalTransactionBranch exception: ") + e.what();
-    } catch (...) {
-      remark = "executeLocalTransactionBranch exception";
-    }
-  } else {
-    out.local = TxState::kRollback;
+  try {
+    out.local = execute_(message, half);
+  } catch (const std::exception& e) {
+    remark = std::string("executeLocalTransactionBranch exception: ") + e.what();
+  } catch (...) {
+    remark = "executeLocalTransactionBranch exception";
   }
   if (!remark.empty()) {
     log_warn("sdk",

@@ -70,6 +70,8 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
   bool is_running(const MessageView& half);
   Result<void> check_sendable_half(const Message& message) const;
   SendExtras extras() const;
+  void post(std::function<void()> work);
+  void roll_back(const Message& message, const Receipt& half);
   Result<TransactionReceipt> finish(const Message& message, Receipt half, const Running& running);
   /// @return nothing if the receipt does not say where the half message is
   std::optional<proto::Command> announce_end(const Message& message,

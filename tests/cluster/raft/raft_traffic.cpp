@@ -24,24 +24,13 @@ long long now_us() {
       .count();
 }
 
-// The master of a synchronous pair also stores what its replica has not confirmed.
-bool is_durable(const tenon::Receipt& receipt) {
-  return receipt.durable();
-}
-bool is_durable(const std::vector<tenon::Receipt>& batch) {
-  return batch.front().durable();
-}
-bool is_durable(const tenon::TransactionReceipt& receipt) {
-  return receipt.send.durable();
-}
-
 template <class Send>
 void report(const std::string& body, Send send) {
   const long long began = now_us();
   const auto result = send();
   std::printf("{\"sent\":\"%s\",\"ok\":%s,\"began_us\":%lld,\"ended_us\":%lld}\n",
               body.c_str(),
-              result && is_durable(result.value()) ? "true" : "false",
+              result ? "true" : "false",
               began,
               now_us());
   if (!result) {

@@ -248,7 +248,7 @@ TEST_SUITE("sdk/failure_matrix") {
     CHECK(f.has("x"));
   }
 
-  TEST_CASE("stored but not flushed or replicated: a status, not sent again") {
+  TEST_CASE("stored but not flushed or replicated: an unknown outcome, not sent again") {
     Fixture f;  // client §9.8, §11 D2
     for (const std::int32_t code : {ResponseCode::kFlushDiskTimeout,
                                     ResponseCode::kSlaveNotAvailable,
@@ -256,8 +256,8 @@ TEST_SUITE("sdk/failure_matrix") {
       const auto before = f.sends().size();
       f.fail(RequestCode::kSendMessageV2, "", Outcome::code(code), 1);
       const auto r = f.send();
-      REQUIRE(r.has_value());
-      CHECK_FALSE(r->durable());
+      REQUIRE_FALSE(r.has_value());
+      CHECK(r.error().outcome_unknown);
       CHECK(f.sends().size() == before + 1);
     }
   }

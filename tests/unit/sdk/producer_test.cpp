@@ -123,8 +123,6 @@ TEST_SUITE("sdk/producer") {
     Fixture f({"a"}, 1);
     const auto r = f.producer->send(to("T"), {});
     REQUIRE(r.has_value());
-    CHECK(r->status == SendStatus::kOk);
-    CHECK(r->durable());
     CHECK(r->id.size() == 32);
     CHECK(r->offset_id == "0A00000100002A9F0000000000000000");
     CHECK(r->queue == Queue{"T", "a", 0});
@@ -133,24 +131,36 @@ TEST_SUITE("sdk/producer") {
     CHECK(proto::find_property(f.cluster.stored({"T", "a", 0})[0].properties, "UNIQ_KEY") == r->id);
   }
 
-  TEST_CASE("10, 11 and 12 are receipts with a weaker status") {  // client §9.8, §11 D2, §14.19
-    const std::pair<int, SendStatus> cases[] = {{10, SendStatus::kFlushDiskTimeout},
-                                                {11, SendStatus::kSlaveNotAvailable},
-                                                {12, SendStatus::kFlushSlaveTimeout}};
-    for (const auto& [code, status] : cases) {
-      Fixture f;
+  TEST_CASE("10, 11 and 12 are errors with an unknown outcome that name the cause") {
+    const std::pair<int, std::string_view> cases[] = {
+        {10, "FLUSH_DISK_TIMEOUT"}, {11, "SLAVE_NOT_AVAILABLE"}, {12, "FLUSH_SLAVE_TIMEOUT"}};
+    for (const auto& [code, cause] : cases) {
+      Fixture f({"a", "b"});
       f.script({Outcome::code(code)});
       const auto r = f.producer->send(to("T"), {});
-      REQUIRE(r.has_value());
-      CHECK(r->status == status);
-      CHECK_FALSE(r->durable());
+      REQUIRE_FALSE(r.has_value());
+      CHECK(r.error().is(Errc::kUnconfirmed));
+      CHECK(r.error().response == code);
+      CHECK(r.error().outcome_unknown);
+      CHECK(r.error().text().find(cause) != std::string::npos);
       CHECK(f.sends().size() == 1);
     }
+  }
+
+  TEST_CASE("an unconfirmed send is retried on request, and its outcome stays unknown") {
     ProducerOptions again;
     again.retry_not_stored_ok = true;
     Fixture f({"a", "b"}, 1, again);
-    f.script({Outcome::code(10)});
-    CHECK(f.producer->send(to("T"), {})->durable());
+    SUBCASE("the other broker confirms it") {
+      f.script({Outcome::code(10)});
+      CHECK(f.producer->send(to("T"), {}).has_value());
+    }
+    SUBCASE("the other broker rejects it") {
+      f.script({Outcome::code(10), Outcome::code(13)});
+      const auto r = f.producer->send(to("T"), {});
+      REQUIRE_FALSE(r.has_value());
+      CHECK(r.error().outcome_unknown);
+    }
     CHECK(f.sends().size() == 2);
   }
 

@@ -179,6 +179,17 @@ TEST_SUITE("sdk/request_reply") {
     CHECK(f.producer->request(std::move(empty), {}).error().is(Errc::kMessageIllegal));
   }
 
+  TEST_CASE("a request that is not confirmed fails with the cause and an unknown outcome") {
+    Fixture f;
+    f.cluster.set_hook([](const Request& r) -> std::optional<Outcome> {
+      return r.command.code == RequestCode::kSendMessageV2 ? std::optional(Outcome::code(11))
+                                                           : std::nullopt;
+    });
+    const auto r = f.producer->request(question(), {});
+    CHECK(r.error().response == 11);
+    CHECK(r.error().outcome_unknown);
+  }
+
   TEST_CASE("close waits for the reply") {
     Fixture f;
     f.ask_async(1h);

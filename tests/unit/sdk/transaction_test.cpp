@@ -1,3 +1,4 @@
+#include "client/blocking.h"
 #include "fake_cluster.h"
 #include "fake_connection.h"
 #include "producer/transaction_core.h"
@@ -133,7 +134,12 @@ TEST_SUITE("sdk/transaction") {
   }
 
   TEST_CASE(
-      "stored less safely than promised: no local transaction, rolled back") {  // client §14.26
+      "a half message that is not confirmed: an error, no local transaction, rolled back") {  // client §14.26
+    bool blocking = true;
+    SUBCASE("blocking") {}
+    SUBCASE("with a callback") {
+      blocking = false;
+    }
     for (const int status : {10, 11, 12}) {
       Fixture f;
       f.cluster.set_hook([status](const Request& r) -> std::optional<Outcome> {
@@ -145,9 +151,14 @@ TEST_SUITE("sdk/transaction") {
         o.answer->set("queueId", std::int64_t{0}).set("queueOffset", std::int64_t{5});
         return o;
       });
-      const auto r = f.core->send(payment(), {});
-      REQUIRE(r.has_value());
-      CHECK(r->local == TxState::kRollback);
+      const auto r =
+          blocking ? f.core->send(payment(), {})
+                   : detail::wait_for<TransactionReceipt>([&](TransactionProducer::Callback done) {
+                       f.core->start(payment(), std::move(done), {});
+                     });
+      REQUIRE_FALSE(r.has_value());
+      CHECK(r.error().response == status);
+      CHECK(r.error().outcome_unknown);
       CHECK(f.executed.load() == 0);
       const auto ends = f.ends();
       REQUIRE(ends.size() == 1);

@@ -119,6 +119,8 @@ TEST_SUITE("sdk/c") {
     const std::string address = b.name_servers();
     b.fail_next(1, 13, "illegal");
     CHECK(scenario_failing_send(address.c_str(), "T", TENON_CLIENT_REFUSED, 13, 0) == 0);
+    b.fail_next(1, 12);
+    CHECK(scenario_failing_send(address.c_str(), "T", TENON_CLIENT_UNCONFIRMED, 12, 1) == 0);
     Fault lose;
     lose.kind = FaultKind::kLose;
     b.inject(lose);

@@ -272,6 +272,22 @@ TEST_CASE("a busy broker fails each message of the batch and is not asked again"
   CHECK(site.requests() == 2);
 }
 
+TEST_CASE("a batch that is not confirmed fails as a whole and is not sent again in halves") {
+  Site site(kLingering);
+  site.warm_up();
+  site.broker.fail_next(2, 11);
+  site.send_numbers(3);
+  site.flush();
+  REQUIRE(site.failed() == Numbers{1, 2, 3});
+  CHECK(site.results.at(3).error().response == 11);
+  CHECK(site.results.at(3).error().outcome_unknown);
+  CHECK(site.requests() == 2);
+  const std::vector<Message> two(2, message("T"));
+  const auto by_hand = site.producer->send_batch(two);
+  REQUIRE_FALSE(by_hand.has_value());
+  CHECK(by_hand.error().outcome_unknown);
+}
+
 TEST_CASE("a rejection of the whole batch is the result of each message, after one request") {
   const std::vector<std::pair<int, std::string>> rejections{
       {16, "the broker[10.0.0.1] sending message is forbidden"},

@@ -68,7 +68,7 @@ struct Run {
   std::atomic<std::size_t> lanes_left{0};
   std::atomic<std::uint64_t> done{0};
   std::atomic<std::uint64_t> errors{0};
-  std::atomic<std::uint64_t> not_ok{0};  ///< of `done`: not confirmed by the disk or a replica
+  std::atomic<std::uint64_t> not_ok{0};  ///< of `errors`: not confirmed by the disk or a replica
   std::atomic<std::int64_t> end_ns{0};   ///< SteadyClock, when the last lane finished
   Histogram latency_ns{};
   std::mutex mutex{};
@@ -138,9 +138,6 @@ class Lane {
     if (result) {
       run_->latency_ns.record(static_cast<std::uint64_t>((now - begin).count()));
       run_->done.fetch_add(1, std::memory_order_relaxed);
-      if (result->status() != sdk::SendStatus::kOk) {
-        run_->not_ok.fetch_add(1, std::memory_order_relaxed);
-      }
     } else if (note_error(result.error()) >= kErrorsMax) {
       // What is not begun yet is given up.
       const std::uint64_t begun = begun_.exchange(quota_);
@@ -168,6 +165,7 @@ class Lane {
     if (run_->first_error.empty()) {
       run_->first_error = error.text();
     }
+    run_->not_ok += error.is(sdk::Errc::kUnconfirmed) ? 1U : 0U;
     return run_->errors.fetch_add(1) + 1;
   }
 
@@ -281,10 +279,6 @@ int report(const Context& context,
       print_line("listener " + latency_text(run.listener->latency_ns()));
     }
     print_line(usage.text(done));
-    if (run.not_ok.load() != 0) {
-      print_line(fmt::format("not ok   {} stored, but not confirmed by the disk or a replica",
-                             run.not_ok.load()));
-    }
     if (run.errors.load() != 0) {
       print_line(fmt::format("errors   {}, first: {}", run.errors.load(), run.first_error));
     }

@@ -60,18 +60,17 @@ void show(const Context& context, const sdk::Receipt& receipt, double ms) {
   if (context.json) {
     Json json;
     json.begin_object().field("id", receipt.id).field("offset_id", receipt.offset_id);
-    json.field("status", sdk::to_string(receipt.status)).field("topic", receipt.queue.topic);
+    json.field("status", "SEND_OK").field("topic", receipt.queue.topic);
     json.field("broker", receipt.queue.broker).field("queue_id", receipt.queue.id);
     json.field("queue_offset", receipt.queue_offset).field("ms", ms);
     print_line(json.end_object().text());
     return;
   }
-  print_line(fmt::format("{}:{} offset={} id={} status={} {} ms",
+  print_line(fmt::format("{}:{} offset={} id={} status=SEND_OK {} ms",
                          escape_controls(receipt.queue.broker),
                          receipt.queue.id,
                          receipt.queue_offset,
                          receipt.id,
-                         sdk::to_string(receipt.status),
                          three_digits(ms)));
 }
 

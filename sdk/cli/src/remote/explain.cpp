@@ -67,6 +67,9 @@ std::string plain_words(const sdk::Error& error, const Access& access) {
       kind == proto::RemarkKind::kNoTopicRoute) {
     return fmt::format("topic {} does not exist", last_word);
   }
+  if (error.is(Errc::kUnconfirmed)) {
+    return fmt::format("{}: {}; it may be delivered or lost", server, remark);
+  }
   if (error.response >= 0) {
     const bool anonymous = access.credentials.empty() && proto::asks_for_credentials(error.remark);
     return fmt::format("{} rejected the request (code {}): {}{}",

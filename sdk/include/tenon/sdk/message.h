@@ -37,7 +37,7 @@ struct Message {
   std::chrono::milliseconds delay{0};                                 ///< after being stored
   std::optional<std::chrono::system_clock::time_point> deliver_at{};  ///< at this time
   std::map<std::string, std::string> properties{};  ///< no system names, no U+0001 or U+0002
-  bool wait_store_ok = true;  ///< the answer waits for what the broker promises (flush, replica)
+  bool wait_store_ok = true;  ///< false: RocketMQ, but not Tenon, skips disk and replica
   std::int32_t flag = 0;      ///< stored as it is
 };
 
@@ -53,17 +53,8 @@ struct MessageRef {
   std::int32_t flag = 0;
 };
 
-/// Status is not success: all of these were stored by the master.
-enum class SendStatus : std::uint8_t {
-  kOk = 0,
-  kFlushDiskTimeout,   ///< stored, not yet on disk although the broker promises it
-  kFlushSlaveTimeout,  ///< stored, not yet replicated
-  kSlaveNotAvailable   ///< stored, no replica to copy it to
-};
-TENON_SDK_API std::string_view to_string(SendStatus status) noexcept;
-
+/// Of a message that is stored with everything the broker promises.
 struct Receipt {
-  SendStatus status = SendStatus::kOk;
   std::string id{};         ///< the id that consumers see; batch: all ids, joined by commas
   std::string offset_id{};  ///< the broker's id, by which it finds the message without an index
   Queue queue{};
@@ -71,8 +62,8 @@ struct Receipt {
   std::string transaction_id{};
   std::string region{};
   std::string recall_handle{};  ///< of a message delayed to any time: for Producer::recall()
-  /// Stored with everything the broker promises.
-  bool durable() const noexcept { return status == SendStatus::kOk; }
+  /// Always true: a send that is not confirmed fails with Errc::kUnconfirmed.
+  static constexpr bool durable() noexcept { return true; }
 };
 
 /// What a Receipt tells, without a string of its own. Valid during the callback that gets it.
@@ -88,8 +79,6 @@ class TENON_SDK_API ReceiptRef {
         index_(index),
         count_(count) {}
 
-  SendStatus status() const noexcept { return request_->status; }
-  bool durable() const noexcept { return request_->durable(); }
   std::string_view id() const noexcept { return id_; }
   std::string_view offset_id() const noexcept;
   const Queue& queue() const noexcept { return request_->queue; }

@@ -43,7 +43,7 @@ struct ProducerOptions {
   std::chrono::milliseconds send_timeout{3'000};  ///< whole budget of one send, retries included
   int retries = 2;                                ///< further attempts of blocking sends
   int retries_async = 2;                          ///< further attempts of the other forms
-  bool retry_not_stored_ok = false;  ///< try another broker when the status is not kOk; duplicates
+  bool retry_not_stored_ok = false;  ///< blocking sends retry after kUnconfirmed; duplicates
   bool retry_busy = false;           ///< treat SYSTEM_BUSY(2) like the other codes that are retried
   std::size_t max_body_bytes = 4u * 1024 * 1024;
   std::size_t compress_from_bytes = 4096;  ///< bodies of this size and above are compressed

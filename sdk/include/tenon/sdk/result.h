@@ -14,16 +14,18 @@ namespace tenon::sdk {
 
 /// Why a call failed. Where RocketMQ's Java client has a code for it, the number is the same.
 enum class Errc : int {
-  kInvalidArgument = 1,     ///< an option, name or argument is illegal; nothing was sent
-  kRefused = 2,             ///< the server answered with an error: see Error::response and remark
-  kBusy = 3,                ///< too many calls in flight; nothing was sent
-  kClosed = 4,              ///< the connection was lost while the answer was awaited
-  kCancelled = 5,           ///< the object was closed
-  kConflict = 6,            ///< the group is open already in this Client
-  kNotFound = 7,            ///< no such message, topic, plug-in
-  kBadAnswer = 8,           ///< the answer cannot be understood
-  kUnsupported = 9,         ///< not offered by this build or this server
-  kInternal = 10,           ///< a bug
+  kInvalidArgument = 1,  ///< an option, name or argument is illegal; nothing was sent
+  kRefused = 2,          ///< the server answered with an error: see Error::response and remark
+  kBusy = 3,             ///< too many calls in flight; nothing was sent
+  kClosed = 4,           ///< the connection was lost while the answer was awaited
+  kCancelled = 5,        ///< the object was closed
+  kConflict = 6,         ///< the group is open already in this Client
+  kNotFound = 7,         ///< no such message, topic, plug-in
+  kBadAnswer = 8,        ///< the answer cannot be understood
+  kUnsupported = 9,      ///< not offered by this build or this server
+  kInternal = 10,        ///< a bug
+  kUnconfirmed =
+      11,  ///< the broker's disk or replica has not confirmed the message; outcome unknown
   kMessageIllegal = 13,     ///< the message breaks a limit; nothing was sent
   kConnect = 10001,         ///< no connection to the broker; nothing was sent
   kTimeout = 10002,         ///< no answer in time

@@ -101,9 +101,9 @@ class TENON_SDK_API TransactionProducer {
   TransactionProducer& operator=(TransactionProducer&&) noexcept;
   ~TransactionProducer();
 
-  /// Stores the half message, runs execute() on this thread, tells the broker. A message that is
-  /// stored less safely than promised (Receipt::durable() is false) is rolled back without
-  /// execute(). Blocks; not on an I/O thread. Messages must not be delayed.
+  /// Stores the half message, runs execute() on this thread, tells the broker. If the half message
+  /// fails with kUnconfirmed, it is rolled back without execute(). Blocks; not on an I/O thread.
+  /// Messages must not be delayed.
   Result<TransactionReceipt> send(Message message, SendOptions options = {});
 
   /// execute() runs on a thread of this producer, and `done` after it on the same.
