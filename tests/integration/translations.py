@@ -140,7 +140,10 @@ class BrokerSentences(unittest.TestCase):
 
     def test_the_source_still_says_each(self) -> None:
         files = [
-            file for top in ("kernel", "plugins") for file in (ROOT / top).rglob("*") if file.suffix in (".cpp", ".h")
+            file
+            for top in ("api", "kernel", "plugins")
+            for file in (ROOT / top).rglob("*")
+            if file.suffix in (".cpp", ".h")
         ]
         said = "\n".join({text for file in files for text in literals(file)})
         lost = {piece for english, _ in self.pairs for piece in pieces(english) if piece not in said}

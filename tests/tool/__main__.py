@@ -23,6 +23,7 @@ from tests.tool import (
     mqadmin_page,  # noqa: F401
     strategies,  # noqa: F401
     three_nodes,  # noqa: F401
+    unconfirmed,  # noqa: F401
     walkthrough,  # noqa: F401
 )
 

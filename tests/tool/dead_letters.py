@@ -1,13 +1,17 @@
-"""dlq with some of the dead letters, at a limited rate, and in a topic of an old RocketMQ."""
+"""dlq with some of the dead letters, at a limited rate, twice at once, interrupted, and in an old RocketMQ's topic."""
 
+import json
+import signal
+import subprocess
 import time
 
 from tests import harness
-from tests.harness import done, remoting, wait_for, web
+from tests.harness import HANG, done, remoting, wait_for, web
 from tests.harness.servers import topic_fields
 from tests.tool.support import Site, next_millisecond
 
 case = harness.case
+LOCK, UNLOCK = 41, 42
 
 
 def give_up(site, names):
@@ -20,8 +24,8 @@ def give_up(site, names):
     wait_for("the routes", lambda: len(site.lines("dlq", "list", "g", "--with-resent", code=None)) >= len(names))
 
 
-def with_topics(ctx, brokers):
-    site = Site(ctx, brokers)
+def with_topics(ctx, brokers, config=None):
+    site = Site(ctx, brokers, config)
     for topic in "AB":
         site("topic", "create", topic, "--queues", 1)
     site("group", "set", "g")
@@ -64,6 +68,65 @@ def by_topic_and_time(ctx):
 
     for flags in (("--id", "A0", "--topic", "A"), ("--topic", ""), ("--since", "soon"), ("--all", "--rate", -1)):
         site("dlq", "resend", "g", *flags, code=2)
+
+
+def begin_resend(site, *flags):
+    """Returns once it has resent a letter."""
+    before = site.retried("g")
+    running = site.start("--json", "dlq", "resend", "g", *flags, stdout=subprocess.PIPE)
+    wait_for("a resent letter", lambda: site.retried("g") > before, every=0.01)
+    return running
+
+
+@case("dead-letters-two-changes-at-once")
+def two_at_once(ctx):
+    """Those that begin during a resend leave out what it has resent, whichever way they choose their letters."""
+    site = with_topics(ctx, ("broker-a",))
+    names = [f"A{i}" for i in range(60)]
+    give_up(site, names)
+    first = begin_resend(site, "--all", "--rate", 20)
+    changes = (("resend", "--all"), ("resend", "--id", names[-1], "--record"), ("discard", "--topic", "A"))
+    others = [
+        site.start("--json", "dlq", verb, "g", "--yes", *flags, stdout=subprocess.PIPE) for verb, *flags in changes
+    ]
+    results = [json.loads(running.communicate(timeout=HANG)[0]) for running in (first, *others)]
+    assert [result.get("resent", result.get("discarded")) for result in results] == [60, 0, 0, 0], results
+    assert resent(site.broker) == names
+
+
+@case("dead-letters-interrupted-resend")
+def interrupted(ctx):
+    """SIGINT doubles no letter and frees the lock. A kill doubles one window at most, and its lock lapses."""
+    site = with_topics(ctx, ("broker-a",), {"clients": {"lock_orphaned_ms": 5000}})
+    names = [f"A{i}" for i in range(300)]
+    give_up(site, names)
+    running = begin_resend(site, "--all", "--rate", 20)
+    running.send_signal(signal.SIGINT)
+    assert running.wait(HANG) != 0
+    assert sorted(resent(site.broker) + listed(site)) == sorted(names)
+    queue = {"topic": "%DLQ%g", "brokerName": "broker-a", "queueId": 0}
+    lock = json.dumps({"consumerGroup": "tenon_cli_dlq", "clientId": "test", "mqSet": [queue]}).encode()
+    assert b"%DLQ%g" in done(site.broker.call(LOCK, body=lock)).body
+    done(site.broker.call(UNLOCK, body=lock))
+
+    begin_resend(site, "--all", "--rate", 20).stop()
+    site("dlq", "resend", "g", "--all")
+    arrived = resent(site.broker)
+    assert set(arrived) == set(names) and len(arrived) <= len(names) + 20 and listed(site) == []
+
+
+@case("dead-letters-one-rejected-in-a-window")
+def one_rejected(ctx):
+    """The letters behind it were already under way. They count as resent, and it stays pending."""
+    site = with_topics(ctx, ("broker-a",))
+    with site.broker.client() as c:
+        give_up(site, ["A0", "A1", "A2", "A3"])
+        done(c.send("%DLQ%g", b"C4", 0, {"RETRY_TOPIC": "no.topic", "TENON_POP": "1"}))
+        give_up(site, ["A5", "A6", "A7"])
+        site("dlq", "resend", "g", "--all", code=1)
+        assert resent(site.broker) == ["A0", "A1", "A2", "A3", "A5", "A6"] and listed(site) == ["A7", "C4"]
+        assert site.json("dlq", "discard", "g", "--topic", "no.topic")["discarded"] == 1
+        assert site.json("dlq", "resend", "g", "--all")["resent"] == 1 and listed(site) == []
 
 
 @case("dead-letters-of-rocketmq-4.9.1")

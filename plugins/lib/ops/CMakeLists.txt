@@ -24,6 +24,8 @@ tenon_library(ops LAYER 4 COLD
     src/export.cpp
     src/lite_topics.cpp
     src/dead_letters.cpp
+    src/dead_letter_lock.cpp
+    src/dead_letter_sends.cpp
     src/timeline.cpp
     src/waiting.cpp
     src/accounts.cpp

@@ -35,6 +35,28 @@ Errc errc_of(std::int32_t response) {
   }
 }
 
+/// Takes the body.
+proto::Command command_of(Request& request) {
+  return {.code = request.code,
+          .fields = {request.fields.begin(), request.fields.end()},
+          .body = std::move(request.body)};
+}
+
+Result<proto::Command> checked_response(const Request& request,
+                                        proto::Command response,
+                                        std::string_view broker) {
+  const std::int32_t code = response.code;
+  if (code == proto::ResponseCode::kRequestCodeNotSupported &&
+      request.code >= proto::RequestCode::kGetSummary &&
+      request.code <= proto::RequestCode::kGetQueueHolders) {
+    response.remark = "this needs a Tenon broker with tenon.feature.reports";
+  }
+  if (is_denial(response) || (code != 0 && std::ranges::count(request.tolerated, code) == 0)) {
+    return failure_of(response, std::string(broker));
+  }
+  return response;
+}
+
 }  // namespace
 
 bool is_denial(const proto::Command& response) {
@@ -57,6 +79,16 @@ Failure failure_of(const proto::Command& response, std::string broker) {
   Failure failure(std::move(error), std::move(broker), response.code);
   failure.remark_kind = proto::cause_of(response);
   return failure;
+}
+
+Result<std::vector<proto::Command>> Transport::pipeline(const Broker& broker,
+                                                        std::vector<proto::Command> requests) {
+  std::vector<proto::Command> responses;
+  for (proto::Command& request : requests) {
+    TENON_TRY(auto response, call(broker, std::move(request)));
+    responses.push_back(std::move(response));
+  }
+  return responses;
 }
 
 Cluster::Cluster(Transport& transport, std::vector<Broker> brokers)
@@ -84,7 +116,7 @@ Cluster Cluster::widened() const {
   return whole;
 }
 
-Result<proto::Command> Cluster::call(std::string_view name, Request request) const {
+Result<const Broker*> Cluster::reachable(std::string_view name) const {
   const auto broker = std::ranges::find(brokers_, name, &Broker::name);
   if (broker == brokers_.end()) {
     return Error{Errc::kNotFound, fmt::format("there is no broker {}", name)};
@@ -94,24 +126,33 @@ Result<proto::Command> Cluster::call(std::string_view name, Request request) con
     absent.unregistered = broker->unregistered;
     return absent;
   }
-  auto response = transport_.call(*broker,
-                                  {.code = request.code,
-                                   .fields = {request.fields.begin(), request.fields.end()},
-                                   .body = std::move(request.body)});
+  return &*broker;
+}
+
+Result<proto::Command> Cluster::call(std::string_view name, Request request) const {
+  TENON_TRY(const Broker* const broker, reachable(name));
+  auto response = transport_.call(*broker, command_of(request));
   if (response.has_error()) {
     return Failure(std::move(response).error(), broker->name);
   }
-  const std::int32_t code = response.value().code;
-  if (code == proto::ResponseCode::kRequestCodeNotSupported &&
-      request.code >= proto::RequestCode::kGetSummary &&
-      request.code <= proto::RequestCode::kGetQueueHolders) {
-    response.value().remark = "this needs a Tenon broker with tenon.feature.reports";
+  return checked_response(request, std::move(response).value(), name);
+}
+
+Result<std::vector<Result<proto::Command>>> Cluster::call_pipelined(
+    std::string_view name, std::vector<Request> requests) const {
+  TENON_TRY(const Broker* const broker, reachable(name));
+  std::vector<proto::Command> commands(requests.size());
+  std::ranges::transform(requests, commands.begin(), command_of);
+  auto responses = transport_.pipeline(*broker, std::move(commands));
+  if (responses.has_error()) {
+    return Failure(std::move(responses).error(), broker->name);
   }
-  if (is_denial(response.value()) ||
-      (code != 0 && std::ranges::count(request.tolerated, code) == 0)) {
-    return failure_of(response.value(), broker->name);
+  std::vector<Result<proto::Command>> results;
+  results.reserve(requests.size());
+  for (std::size_t i = 0; i < requests.size(); ++i) {
+    results.push_back(checked_response(requests[i], std::move(responses.value()[i]), name));
   }
-  return response;
+  return results;
 }
 
 Result<proto::JsonDocument> Cluster::call_json(std::string_view broker, Request request) const {

@@ -1,8 +1,9 @@
 #include "tenon/ops/dead_letters.h"
 
+#include "dead_letter_lock.h"
+#include "dead_letter_sends.h"
+
 #include "tenon/ops/send.h"
-#include "tenon/ops/status.h"
-#include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/seek.h"
 #include "tenon/proto/topics.h"
@@ -11,21 +12,16 @@
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
-#include <thread>
 #include <utility>
 
 namespace tenon::ops {
 namespace {
 
 using Mark = DeadLetterQueue::Mark;
-
-constexpr std::string_view kResendGroup = "tenon_cli_dlq";
-/// Of a dead letter that tenon.feature.pop has written.
-constexpr std::string_view kPoppedProperty = "TENON_POP";
 
 /// Keeps an entry of the journal far below the size limit of a message.
 constexpr std::size_t kMarksPerEntry = 4096;
@@ -35,37 +31,6 @@ struct Chosen {
   QueueRange range{};
   std::vector<Mark> runs{};
   std::int64_t passable = 0;  ///< no letter in front of it stays pending
-};
-
-/// Spaces the resends of one change.
-class Pace {
- public:
-  explicit Pace(std::int64_t per_second)
-      : interval_(per_second > 0 ? 1'000'000'000 / per_second : 0) {}
-
-  /// @return false, and notes it in the outcome, if the change must end instead
-  bool wait(const Cluster& cluster, Outcome& outcome) {
-    using Clock = std::chrono::steady_clock;
-    constexpr std::chrono::milliseconds kLookAgain{50};
-    while (outcome.messages > 0) {
-      if (!cluster.keep_going()) {
-        outcome.more = true;
-        return false;
-      }
-      if (Clock::now() >= due_) {
-        break;
-      }
-      std::this_thread::sleep_until(std::min(due_, Clock::now() + kLookAgain));
-    }
-    // Time that a slow broker has cost is not made up for by a burst.
-    due_ =
-        outcome.messages == 0 ? Clock::now() + interval_ : std::max(due_ + interval_, Clock::now());
-    return true;
-  }
-
- private:
-  std::chrono::nanoseconds interval_;
-  std::chrono::steady_clock::time_point due_{};
 };
 
 proto::KvTable passed_fields(const std::string& group, const QueueRange& range) {
@@ -143,82 +108,12 @@ Result<> write_journal(const Cluster& cluster,
   return ok();
 }
 
+/// Of a letter that was pending.
 void append_offset(std::vector<Mark>& runs, std::int64_t offset) {
   if (runs.empty() || runs.back().end != offset) {
-    runs.push_back({offset, offset});
+    runs.push_back({offset, offset, LetterState::kPending});
   }
   ++runs.back().end;
-}
-
-/// Without what steered an earlier delivery, and would delay, divert or multiply this one.
-std::string properties_for_resend(std::string_view properties) {
-  using namespace proto::prop;
-  constexpr std::array kSpent{kDelay,
-                              kWait,
-                              kRealTopic,
-                              kRealQueueId,
-                              kTransactionPrepared,
-                              kReconsumeTime,
-                              kMaxReconsumeTimes,
-                              kConsumeStartTime,
-                              kMinOffset,
-                              kMaxOffset,
-                              kCluster,
-                              kInnerMultiDispatch,
-                              kInnerMultiQueueOffset,
-                              kPoppedProperty,
-                              std::string_view("POP_CK")};
-  std::string kept;
-  for (proto::PropertyIterator it(properties); it.next();) {
-    if (std::ranges::count(kSpent, it.name()) == 0 && !it.name().starts_with("TIMER_")) {
-      proto::append_property(kept, it.name(), it.value());
-    }
-  }
-  return kept;
-}
-
-/// POP reads only %RETRY%group+topic, and other consumers only %RETRY%group. What the group does now
-/// counts, and while it does nothing, how the letter has died.
-Result<std::string> retry_topic_for(const Cluster& cluster,
-                                    const std::string& group,
-                                    const Message& letter) {
-  const std::string plain = std::string(proto::kRetryPrefix) + group;
-  const std::string topic(letter.property(proto::prop::kRetryTopic));
-  if (topic.empty()) {
-    return plain;
-  }
-  Cluster one = cluster;
-  TENON_TRY(one.narrow(letter.broker));
-  TENON_TRY(auto queues, group_progress(one, group));
-  std::erase_if(queues, [&topic](const QueueProgress& q) { return q.topic != topic; });
-  const bool pulled = std::ranges::any_of(queues, [](const auto& q) { return !q.holder.empty(); });
-  const bool popped =
-      std::ranges::any_of(queues, &QueueProgress::pop) || !letter.property(kPoppedProperty).empty();
-  return popped && !pulled ? plain + '+' + topic : plain;
-}
-
-Result<> resend(const Cluster& cluster,
-                const std::string& group,
-                Message letter,
-                Outcome& outcome) {
-  using namespace proto::sys_flag;
-  TENON_TRY(std::string topic, retry_topic_for(cluster, group, letter));
-  TENON_TRY(const Receipt receipt,
-            send_to(cluster,
-                    letter.broker,
-                    {.topic = std::move(topic),
-                     .queue = 0,
-                     .properties = properties_for_resend(letter.properties),
-                     .body = std::move(letter.body),
-                     .flag = letter.flag,
-                     .sys_flag = letter.sys_flag & (kCompressed | kCompressionMask | kMultiTags),
-                     .born_ms = letter.born_ms,
-                     .create_topic = true}));
-  if (!receipt.warning.empty() && outcome.warnings.empty()) {
-    outcome.warnings.push_back(receipt.warning);
-  }
-  ++outcome.messages;
-  return ok();
 }
 
 Result<> commit_handled_offset(const Cluster& cluster,
@@ -239,39 +134,119 @@ void warn_of_unseen(std::int64_t count, Outcome& outcome) {
   }
 }
 
-/// Records its progress after each letter, so that a run that breaks off repeats one at most.
-Result<> resend_runs(const Cluster& cluster,
-                     const LetterChange& change,
-                     const Chosen& chosen,
-                     Pace& pace,
-                     Outcome& outcome) {
-  const QueueRange& range = chosen.range;
-  std::int64_t unseen = 0;  // access control withholds them, so the offset must not pass them
-  for (const Mark& run : chosen.runs) {
-    std::int64_t next = run.begin;
-    Reader reader(cluster,
-                  dead_letter_topic(change.group),
-                  {{range.broker, range.queue, run.begin, run.end}},
+/// Resends the letters of one queue. It records each window's confirmed letters before the next
+/// window leaves, so a run that breaks off loses none and repeats one window at most.
+class QueueResend {
+ public:
+  QueueResend(const Cluster& cluster,
+              const LetterChange& change,
+              const Chosen& chosen,
+              ResendPace& pace,
+              LetterLock& lock,
+              Outcome& outcome)
+      : cluster_(cluster),
+        change_(change),
+        chosen_(chosen),
+        pace_(pace),
+        lock_(lock),
+        outcome_(outcome),
+        passable_(chosen.passable) {}
+
+  Result<> run() {
+    for (auto run = chosen_.runs.begin(); run != chosen_.runs.end() && !outcome_.more; ++run) {
+      TENON_TRY(resend(*run));
+    }
+    TENON_TRY(flush());
+    warn_of_unseen(outcome_.more ? 0 : unseen_, outcome_);
+    return ok();
+  }
+
+ private:
+  Result<> resend(const Mark& run) {
+    Reader reader(cluster_,
+                  dead_letter_topic(change_.group),
+                  {{chosen_.range.broker, chosen_.range.queue, run.begin, run.end}},
                   {.body = {.as_stored = true}});
-    for (;;) {
-      TENON_TRY(auto letter, reader.next());
-      unseen += (letter ? letter->offset : run.end) - next;
+    for (std::int64_t next = run.begin; !outcome_.more;) {
+      auto read = reader.next();
+      if (read.has_error()) {
+        TENON_TRY(flush());
+        return read.error();
+      }
+      std::optional<Message>& letter = read.value();
+      if (const std::int64_t withheld = (letter ? letter->offset : run.end) - next; withheld > 0) {
+        unseen_ += withheld;
+        passable_ = std::min(passable_, next);
+      }
       if (!letter) {
         break;
       }
-      if (!pace.wait(cluster, outcome)) {
-        return ok();
-      }
       next = letter->offset + 1;
-      TENON_TRY(resend(cluster, change.group, *std::move(letter), outcome));
-      TENON_TRY(unseen == 0 && next <= chosen.passable
-                    ? commit_handled_offset(cluster, change.group, range, next)
-                    : write_journal(cluster, change, range, {{next - 1, next}}));
+      window_bytes_ += letter->body.size();
+      window_.push_back(*std::move(letter));
+      if (pace_.is_full(window_.size(), window_bytes_)) {
+        TENON_TRY(flush());
+      }
     }
+    return ok();
   }
-  warn_of_unseen(unseen, outcome);
-  return ok();
-}
+
+  Result<> flush() {
+    std::vector<Message> letters = std::exchange(window_, {});
+    window_bytes_ = 0;
+    if (letters.empty()) {
+      return ok();
+    }
+    if (!pace_.wait(cluster_, letters.size())) {
+      outcome_.more = true;
+      return ok();
+    }
+    TENON_TRY(lock_.renew());
+    std::vector<std::int64_t> offsets(letters.size());
+    std::ranges::transform(letters, offsets.begin(), &Message::offset);
+    TENON_TRY(const auto receipts, send_letters(cluster_, change_.group, std::move(letters)));
+    std::vector<Mark> confirmed;
+    Result<> sent = ok();
+    for (std::size_t i = 0; i < receipts.size(); ++i) {
+      if (receipts[i].has_value()) {
+        append_offset(confirmed, offsets[i]);
+        ++outcome_.messages;
+      } else if (sent.has_value()) {
+        sent = receipts[i].error();
+        passable_ = std::min(passable_, offsets[i]);
+      }
+    }
+    const Result<> recorded = confirmed.empty() ? Result<>(ok()) : record(confirmed);
+    return sent.has_error() ? sent : recorded;
+  }
+
+  Result<> record(const std::vector<Mark>& resent) {
+    if (resent.back().end <= passable_) {
+      return commit_handled_offset(cluster_, change_.group, chosen_.range, resent.back().end);
+    }
+    Result<> written = write_journal(cluster_, change_, chosen_.range, resent);
+    if (written.has_value() || written.error().unconfirmed || change_.letters.empty()) {
+      return written;
+    }
+    const std::string warning =
+        "it stays pending, because the journal was not written: " + written.error().detail;
+    if (std::ranges::count(outcome_.warnings, warning) == 0) {
+      outcome_.warnings.push_back(warning);
+    }
+    return ok();
+  }
+
+  const Cluster& cluster_;
+  const LetterChange& change_;
+  const Chosen& chosen_;
+  ResendPace& pace_;
+  LetterLock& lock_;
+  Outcome& outcome_;
+  std::int64_t passable_;    ///< as in Chosen, lowered by each letter that stays pending
+  std::int64_t unseen_ = 0;  ///< letters that access control withholds
+  std::vector<Message> window_{};
+  std::size_t window_bytes_ = 0;
+};
 
 std::int64_t offsets_in(const std::vector<Mark>& runs) {
   std::int64_t count = 0;
@@ -286,6 +261,7 @@ std::int64_t offsets_in(const std::vector<Mark>& runs) {
 Result<> discard_runs(const Cluster& cluster,
                       const LetterChange& change,
                       const Chosen& chosen,
+                      LetterLock& lock,
                       Outcome& outcome) {
   const QueueRange& range = chosen.range;
   const std::vector<Mark>& runs = chosen.runs;
@@ -302,6 +278,7 @@ Result<> discard_runs(const Cluster& cluster,
     };
     for (read_from(run->begin); !stopped;) {
       const auto letter = reader->next();
+      TENON_TRY(lock.renew());
       std::int64_t offset = 0;
       if (letter.has_error()) {
         if (letter.error().response != proto::ResponseCode::kSystemError ||
@@ -334,37 +311,6 @@ Result<> discard_runs(const Cluster& cluster,
              : ok();
 }
 
-/// What was resent is recorded also if a later letter fails.
-Result<> resend_named(const Cluster& cluster,
-                      const LetterChange& change,
-                      const Chosen& chosen,
-                      Pace& pace,
-                      Outcome& outcome) {
-  const QueueRange& range = chosen.range;
-  std::vector<Mark> sent;
-  Result<> result = [&]() -> Result<> {
-    for (const Mark& mark : chosen.runs) {
-      if (!pace.wait(cluster, outcome)) {
-        break;
-      }
-      TENON_TRY(
-          auto letter,
-          read_one(
-              cluster, dead_letter_topic(change.group), range, mark.begin, {.as_stored = true}));
-      if (letter) {
-        TENON_TRY(resend(cluster, change.group, *std::move(letter), outcome));
-        sent.push_back(mark);
-      }
-    }
-    return ok();
-  }();
-  if (const auto written = write_journal(cluster, change, range, sent); written.has_error()) {
-    outcome.warnings.push_back("it stays pending, because the journal was not written: " +
-                               written.error().detail);
-  }
-  return result;
-}
-
 /// The pending letters of a queue that pass the filter.
 Result<std::vector<Mark>> filtered_runs(const Cluster& cluster,
                                         const LetterChange& change,
@@ -390,27 +336,90 @@ Result<std::vector<Mark>> filtered_runs(const Cluster& cluster,
   return Error{Errc::kTimeout, "the search among the dead letters was broken off"};
 }
 
-Result<Chosen> choose_letters(const Cluster& cluster,
-                              const LetterChange& change,
-                              const DeadLetterQueue& queue) {
-  Chosen chosen{queue.range};
+/// Each run has the state that its letters are in.
+Result<std::vector<Mark>> choose_letters(const Cluster& cluster,
+                                         const LetterChange& change,
+                                         const DeadLetterQueue& queue) {
   if (change.letters.empty()) {
-    TENON_TRY(chosen.runs, filtered_runs(cluster, change, queue));
-    DeadLetterQueue after = queue;
-    for (const Mark& run : chosen.runs) {
-      after.add(run);
-    }
-    const std::vector<Mark> left = after.pending_runs();
-    chosen.passable = left.empty() ? queue.range.end : left.front().begin;
+    return filtered_runs(cluster, change, queue);
   }
+  std::vector<Mark> runs;
   for (const LetterId& id : change.letters) {
-    if (id.broker == queue.range.broker && id.queue == queue.range.queue &&
-        (change.again || queue.state_of(id.offset) == LetterState::kPending)) {
-      chosen.runs.push_back({id.offset, id.offset + 1});
+    if (id.broker == queue.range.broker && id.queue == queue.range.queue) {
+      if (const LetterState state = queue.state_of(id.offset);
+          change.again || state == LetterState::kPending) {
+        runs.push_back({id.offset, id.offset + 1, state});
+      }
     }
+  }
+  return runs;
+}
+
+/// The planned runs without the letters that another change has dealt with since.
+Chosen still_chosen(const LetterChange& change,
+                    const std::vector<Mark>& planned,
+                    DeadLetterQueue queue) {
+  Chosen chosen{queue.range};
+  const std::vector<Mark> pending = queue.pending_runs();
+  for (const Mark& run : planned) {
+    if (run.state != LetterState::kPending) {
+      chosen.runs.push_back(run);
+      continue;
+    }
+    for (auto it = std::ranges::upper_bound(pending, run.begin, {}, &Mark::end);
+         it != pending.end() && it->begin < run.end;
+         ++it) {
+      chosen.runs.push_back({std::max(run.begin, it->begin), std::min(run.end, it->end)});
+    }
+  }
+  if (change.letters.empty()) {
+    for (const Mark& run : chosen.runs) {
+      queue.add(run);
+    }
+    const std::vector<Mark> left = queue.pending_runs();
+    chosen.passable = left.empty() ? queue.range.end : left.front().begin;
   }
   return chosen;
 }
+
+/// One step of a plan.
+struct QueueChange {
+  LetterChange change{};
+  QueueRange range{};
+  std::vector<Mark> planned{};
+  std::shared_ptr<ResendPace> pace{};  ///< of all steps
+
+  Result<> operator()(const Cluster& cluster, Outcome& outcome) const {
+    LetterLock lock(cluster, change.group, range);
+    TENON_TRY(const bool held, outcome.more ? Result<bool>(false) : lock.acquire());
+    if (!held) {
+      outcome.more = true;
+      return ok();
+    }
+    Result<> done = run_locked(cluster, lock, outcome);
+    lock.release();
+    return done;
+  }
+
+  Result<> run_locked(const Cluster& cluster, LetterLock& lock, Outcome& outcome) const {
+    Cluster one = cluster;
+    TENON_TRY(one.narrow(range.broker));
+    TENON_TRY(const auto queues, dead_letter_queues(one, change.group));
+    const auto queue = std::ranges::find(
+        queues, range.queue, [](const DeadLetterQueue& q) { return q.range.queue; });
+    const Chosen chosen = queue == queues.end() ? Chosen() : still_chosen(change, planned, *queue);
+    if (const std::int64_t gone = offsets_in(planned) - offsets_in(chosen.runs); gone > 0) {
+      outcome.warnings.push_back(
+          fmt::format("left out, because already resent or discarded: {}", gone));
+    }
+    if (chosen.runs.empty()) {
+      return ok();
+    }
+    return change.to == LetterState::kDiscarded
+               ? discard_runs(cluster, change, chosen, lock, outcome)
+               : QueueResend(cluster, change, chosen, *pace, lock, outcome).run();
+  }
+};
 
 }  // namespace
 
@@ -597,25 +606,19 @@ Result<Plan> plan_dead_letters(Cluster& cluster, const LetterChange& change) {
     plan.object += change.letters.size() <= 10 ? fmt::format(" {}:{}", id.broker, id.offset) : "";
   }
   std::int64_t count = 0;
-  const auto pace = std::make_shared<Pace>(change.per_second);
+  const auto pace = std::make_shared<ResendPace>(change.per_second);
   for (const DeadLetterQueue& queue : queues) {
-    TENON_TRY(const auto chosen, choose_letters(cluster, change, queue));
-    if (chosen.runs.empty()) {
+    TENON_TRY(const auto runs, choose_letters(cluster, change, queue));
+    if (runs.empty()) {
       continue;
     }
-    count += offsets_in(chosen.runs);
-    const std::string letters = counted(offsets_in(chosen.runs), "dead letter");
+    count += offsets_in(runs);
+    const std::string letters = counted(offsets_in(runs), "dead letter");
     plan.steps.push_back(
         {queue.range.broker,
          resends ? fmt::format("resend {} to consumer group {} only", letters, change.group)
                  : "discard " + letters,
-         [change, chosen, pace](Cluster& c, Outcome& outcome) {
-           if (change.to == LetterState::kDiscarded) {
-             return discard_runs(c, change, chosen, outcome);
-           }
-           return (change.letters.empty() ? resend_runs : resend_named)(
-               c, change, chosen, *pace, outcome);
-         }});
+         QueueChange{change, queue.range, runs, pace}});
   }
   if (count < std::ssize(change.letters)) {
     plan.warnings.push_back(fmt::format("left out, because already resent or discarded: {}",

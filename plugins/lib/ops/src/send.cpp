@@ -2,6 +2,7 @@
 
 #include "tenon/ops/status.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/unconfirmed.h"
 
 #include <fmt/format.h>
 
@@ -12,41 +13,71 @@
 #include <vector>
 
 namespace tenon::ops {
+namespace {
 
-Result<Receipt> send_to(const Cluster& cluster, const std::string& broker, Outgoing message) {
-  using Code = proto::ResponseCode;
-  TENON_TRY(
-      const auto sent,
-      cluster.call(broker,
-                   {proto::RequestCode::kSendMessage,
-                    {{"producerGroup", "TENON_CONSOLE"},
-                     {"topic", message.topic},
-                     {"defaultTopic", message.create_topic ? "TBW102" : message.topic},
-                     {"defaultTopicQueueNums", "1"},
-                     {"queueId", std::to_string(message.queue)},
-                     {"sysFlag", std::to_string(message.sys_flag)},
-                     {"bornTimestamp", std::to_string(message.born_ms)},
-                     {"flag", std::to_string(message.flag)},
-                     {"properties", message.properties},
-                     {"reconsumeTimes", "0"},
-                     {"maxReconsumeTimes", "1"}},  // or a group without retries never gets it
-                    {Code::kFlushDiskTimeout, Code::kSlaveNotAvailable, Code::kFlushSlaveTimeout},
-                    std::move(message.body)}));
+Request send_request(Outgoing message) {
+  return {proto::RequestCode::kSendMessage,
+          {{"producerGroup", "TENON_CONSOLE"},
+           {"topic", message.topic},
+           {"defaultTopic", message.create_topic ? "TBW102" : message.topic},
+           {"defaultTopicQueueNums", "1"},
+           {"queueId", std::to_string(message.queue)},
+           {"sysFlag", std::to_string(message.sys_flag)},
+           {"bornTimestamp", std::to_string(message.born_ms)},
+           {"flag", std::to_string(message.flag)},
+           {"properties", message.properties},
+           {"reconsumeTimes", "0"},
+           {"maxReconsumeTimes", "1"}},  // or a group without retries never gets it
+          {},
+          std::move(message.body)};
+}
+
+Result<Receipt> receipt_from(const Result<proto::Command>& response, const std::string& broker) {
+  if (response.has_error()) {
+    Failure failure = response.error();
+    if (const auto cause = proto::unconfirmed_cause(failure.response)) {
+      failure.code = Errc::kTimeout;
+      failure.detail = *cause;
+      failure.unconfirmed = true;
+    }
+    return failure;
+  }
+  const proto::Command& sent = response.value();
   return Receipt{.broker = broker,
                  .queue = sent.field_long("queueId").value_or(0),
                  .offset = sent.field_long("queueOffset").value_or(0),
                  .offset_id = std::string(sent.field("msgId").value_or("")),
-                 .recall_handle = std::string(sent.field("recallHandle").value_or("")),
-                 .warning = sent.code == Code::kSuccess            ? ""
-                            : sent.code == Code::kFlushDiskTimeout ? "the disk has not confirmed it"
-                                                                   : "no replica has confirmed it"};
+                 .recall_handle = std::string(sent.field("recallHandle").value_or(""))};
+}
+
+}  // namespace
+
+Result<Receipt> send_to(const Cluster& cluster, const std::string& broker, Outgoing message) {
+  return receipt_from(cluster.call(broker, send_request(std::move(message))), broker);
+}
+
+Result<std::vector<Result<Receipt>>> send_pipelined(const Cluster& cluster,
+                                                    const std::string& broker,
+                                                    std::vector<Outgoing> messages) {
+  std::vector<Request> requests;
+  requests.reserve(messages.size());
+  for (Outgoing& message : messages) {
+    requests.push_back(send_request(std::move(message)));
+  }
+  TENON_TRY(const auto responses, cluster.call_pipelined(broker, std::move(requests)));
+  std::vector<Result<Receipt>> receipts;
+  receipts.reserve(responses.size());
+  for (const auto& response : responses) {
+    receipts.push_back(receipt_from(response, broker));
+  }
+  return receipts;
 }
 
 void await_readable(const Cluster& cluster, const std::string& topic, const Receipt& receipt) {
   const Request end{proto::RequestCode::kGetMaxOffset,
                     {{"topic", topic}, {"queueId", std::to_string(receipt.queue)}}};
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10);
-  while (receipt.warning.empty() && std::chrono::steady_clock::now() < deadline) {
+  while (std::chrono::steady_clock::now() < deadline) {
     const auto told = cluster.call(receipt.broker, end);
     if (told.has_error() || told.value().field_long("offset") > receipt.offset) {
       return;

@@ -7,7 +7,6 @@ import { tr } from "./language.js";
 import { listPage } from "./list.js";
 import { liteTopics } from "./lite_topics.js";
 import { retentionCard, retentionTile } from "./retention.js";
-import { translated } from "./sentences.js";
 import { sizeTile, TopicStorage } from "./storage.js";
 import { term } from "./terms.js";
 import {
@@ -59,13 +58,7 @@ export function sendButton(topic) {
         keys: keys.value.trim(),
         body: body.value,
       });
-      return tr(
-        "Stored on {0} in queue {1} at offset {2}{3}.",
-        sent.broker,
-        sent.queue_id,
-        sent.queue_offset,
-        sent.warnings.map((w) => tr(", but {0}", translated(w))),
-      );
+      return tr("Stored on {0} in queue {1} at offset {2}.", sent.broker, sent.queue_id, sent.queue_offset);
     }
     askForm({ title: tr("Send to {0}", topic), fields, label: tr("Send"), submit });
   });

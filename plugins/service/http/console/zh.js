@@ -21,7 +21,6 @@ export const CHINESE = new Map([
   [" takes this file. It has no passwords.", " 可导入此文件。文件不含密码。"],
   [" tells what is left, and when it can be removed.", " 可查看剩余内容以及何时可以下线。"],
   ["(retries)", "（重试）"],
-  [", but {0}", "，但 {0}"],
   [", compressed", "，已压缩"],
   [", limited", "，受限"],
   [", not valid {0}", "，不是有效的 {0}"],
@@ -493,7 +492,7 @@ export const CHINESE = new Map([
   ["storage wrapper", "存储包装层"],
   ["Stored", "存储时间"],
   ["stored", "已存储"],
-  ["Stored on {0} in queue {1} at offset {2}{3}.", "已存储到 {0}，队列 {1}，位点 {2}{3}。"],
+  ["Stored on {0} in queue {1} at offset {2}.", "已存储到 {0}，队列 {1}，位点 {2}。"],
   ["stuck", "消费卡住"],
   [
     "Stuck: queue {0} of {1} on {2} has stood at offset {4} for {3}.",

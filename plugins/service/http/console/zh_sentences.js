@@ -160,12 +160,21 @@ const PLANS = [
   ["allow {text} on {name} from {text}, in place of any entry for it", "允许从 {2} 对 {1} 执行 {0}，替换它的现有规则"],
   ["deny {text} on {name} from {text}, in place of any entry for it", "拒绝从 {2} 对 {1} 执行 {0}，替换它的现有规则"],
   ["delete the entry for {name}", "删除 {0} 的规则"],
-  ["the disk has not confirmed it", "磁盘尚未确认写入"],
-  ["no replica has confirmed it", "没有从节点确认写入"],
 ];
 
 const FAILURES = [
   ["it has no master", "没有主节点"],
+  ["the disk has not confirmed the message in time (FLUSH_DISK_TIMEOUT)", "磁盘未及时确认该消息（FLUSH_DISK_TIMEOUT）"],
+  [
+    "no replica has confirmed the message in time (FLUSH_SLAVE_TIMEOUT)",
+    "从节点未及时确认该消息（FLUSH_SLAVE_TIMEOUT）",
+  ],
+  [
+    "no replica is available to confirm the message (SLAVE_NOT_AVAILABLE)",
+    "没有可确认该消息的从节点（SLAVE_NOT_AVAILABLE）",
+  ],
+  ["another resend or discard of these dead letters is running", "这些死信消息的另一次重新发送或丢弃正在进行"],
+  ["the lock on these dead letters has lapsed; repeat the change", "这些死信消息的锁已失效；请重新执行此操作"],
   ["it is no longer registered at the name server", "已不在 NameServer 的注册表中"],
   ["it rejects this node's [peer] account", "它拒绝本节点的 [peer] 账号"],
   ["it rejects this node's [peer] account: {text}", "它拒绝本节点的 [peer] 账号：{0}"],

@@ -349,13 +349,15 @@ ops::Result<> send_message(const ApiCall& call) {
   TENON_TRY(message.properties, properties_of(call.in, id));
   TENON_TRY(const auto queue, call.in.number("queue_id", -1, INT32_MAX));
   message.queue = queue.value_or(-1);
-  TENON_TRY(const ops::Receipt receipt, ops::send(call.cluster, std::move(message)));
-  call.broker.audit("send", topic, "id " + id);
+  const auto sent = ops::send(call.cluster, std::move(message));
+  if (sent.has_value() || sent.error().unconfirmed) {
+    call.broker.audit("send", topic, "id " + id);
+  }
+  TENON_TRY(const ops::Receipt receipt, sent);
   call.out.member("id", id);
   call.out.member("broker", receipt.broker).member("offset_id", receipt.offset_id);
   call.out.member("queue_id", receipt.queue).member("queue_offset", receipt.offset);
-  call.out.key("warnings").begin_array();
-  (receipt.warning.empty() ? call.out : call.out.value(receipt.warning)).end_array();
+  call.out.key("warnings").begin_array().end_array();
   return ok();
 }
 

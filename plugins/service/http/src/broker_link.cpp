@@ -65,20 +65,24 @@ std::vector<tenon_kv> field_views(const proto::Command& command) {
   return fields;
 }
 
-/// Waits for the first event of a channel.
-class FirstResponse {
+/// Waits for the responses to the requests of a channel, whose ids count from 0.
+class AwaitedResponses {
  public:
+  explicit AwaitedResponses(std::size_t count)
+      : responses_(count),
+        awaited_(count) {}
+
   const tenon_channel_events* events() const noexcept { return &events_; }
-  Result<proto::Command> await() {
+  Result<std::vector<proto::Command>> await() {
     std::unique_lock lock(mutex_);
-    if (!arrived_.wait_for(lock, kChannelTimeout, [this] { return done_; })) {
+    if (!arrived_.wait_for(lock, kChannelTimeout, [this] { return awaited_ == 0 || broken_; })) {
       return Error{Errc::kTimeout,
                    fmt::format("the broker did not respond within {} ms", kChannelTimeout.count())};
     }
-    if (!response_) {
+    if (awaited_ > 0) {
       return Error{Errc::kNotReady, "the broker is stopping or out of memory"};
     }
-    return *std::move(response_);
+    return std::exchange(responses_, {});
   }
 
  private:
@@ -95,23 +99,28 @@ class FirstResponse {
     } catch (const std::bad_alloc&) {
       response.reset();
     }
-    static_cast<FirstResponse*>(ctx)->finish(std::move(response));
+    static_cast<AwaitedResponses*>(ctx)->take(static_cast<std::size_t>(view->id),
+                                              std::move(response));
   }
-  static void on_close(void* ctx) noexcept { static_cast<FirstResponse*>(ctx)->finish({}); }
-  void finish(std::optional<proto::Command> response) noexcept {
+  static void on_close(void* ctx) noexcept { static_cast<AwaitedResponses*>(ctx)->take(0, {}); }
+  void take(std::size_t id, std::optional<proto::Command> response) noexcept {
     const std::scoped_lock lock(mutex_);
-    if (!std::exchange(done_, true)) {
-      response_ = std::move(response);
-      arrived_.notify_one();
+    if (response && id < responses_.size()) {
+      responses_[id] = *std::move(response);
+      --awaited_;
+    } else {
+      broken_ = true;
     }
+    arrived_.notify_one();
   }
 
   tenon_channel_events events_{
       sizeof(tenon_channel_events), 0, this, on_response, on_close, nullptr};
   std::mutex mutex_{};
   std::condition_variable arrived_{};
-  bool done_ = false;
-  std::optional<proto::Command> response_{};
+  std::vector<proto::Command> responses_;
+  std::size_t awaited_;
+  bool broken_ = false;
 };
 
 Result<proto::Command> successful(Result<proto::Command> response) {
@@ -119,6 +128,13 @@ Result<proto::Command> successful(Result<proto::Command> response) {
     return Error(ops::failure_of(response.value()));
   }
   return response;
+}
+
+Result<proto::Command> only_response(Result<std::vector<proto::Command>> responses) {
+  if (responses.has_error()) {
+    return std::move(responses).error();
+  }
+  return std::move(responses.value().front());
 }
 
 }  // namespace
@@ -139,13 +155,20 @@ Result<bool> BrokerLink::log_in(std::optional<Account> account) {
   return probe.has_value();
 }
 
-Result<proto::Command> BrokerLink::exchange(proto::Command request,
-                                            std::string_view master_of) const {
+Result<std::vector<proto::Command>> BrokerLink::pipeline(std::vector<proto::Command> requests,
+                                                         std::string_view master_of) const {
   if (account_) {
-    proto::sign(request, account_->access_key, account_->secret_key);
+    for (proto::Command& request : requests) {
+      proto::sign(request, account_->access_key, account_->secret_key);
+    }
   }
   return submit(
-      request, master_of.empty() ? TENON_CHANNEL_BROKER : TENON_CHANNEL_MASTER, master_of);
+      requests, master_of.empty() ? TENON_CHANNEL_BROKER : TENON_CHANNEL_MASTER, master_of);
+}
+
+Result<proto::Command> BrokerLink::exchange(proto::Command request,
+                                            std::string_view master_of) const {
+  return only_response(pipeline({std::move(request)}, master_of));
 }
 
 Result<proto::Command> BrokerLink::call(std::int32_t code) const {
@@ -162,7 +185,8 @@ Result<proto::Command> BrokerLink::call_name_server(std::int32_t code, Pairs fie
   if (name_servers().empty()) {
     return Error{Errc::kUnsupported, "this broker has no name server"};
   }
-  return successful(submit({.code = code, .fields = std::move(fields)}, TENON_CHANNEL_NAMESRV, {}));
+  return successful(only_response(submit(
+      {proto::Command{.code = code, .fields = std::move(fields)}}, TENON_CHANNEL_NAMESRV, {})));
 }
 
 std::map<std::string, std::string> BrokerLink::settings() const {
@@ -187,35 +211,45 @@ Result<> BrokerLink::demand_right_to(std::int32_t code) const {
   return ok();
 }
 
-Result<proto::Command> BrokerLink::submit(const proto::Command& command,
-                                          std::uint32_t to,
-                                          std::string_view broker) const {
-  const std::vector<tenon_kv> fields = field_views(command);
-  const tenon_command request{
-      sizeof request,
-      command.code,
-      0,
-      static_cast<std::uint32_t>(fields.size()),
-      fields.data(),
-      {},
-      {reinterpret_cast<const std::uint8_t*>(command.body.data()), command.body.size()},
-      0,
-      0};
+Result<std::vector<proto::Command>> BrokerLink::submit(const std::vector<proto::Command>& commands,
+                                                       std::uint32_t to,
+                                                       std::string_view broker) const {
+  std::vector<std::vector<tenon_kv>> fields(commands.size());
+  std::vector<tenon_command> requests(commands.size());
+  for (std::size_t i = 0; i < commands.size(); ++i) {
+    const proto::Command& command = commands[i];
+    fields[i] = field_views(command);
+    requests[i] = {
+        sizeof(tenon_command),
+        command.code,
+        static_cast<std::int32_t>(i),
+        static_cast<std::uint32_t>(fields[i].size()),
+        fields[i].data(),
+        {},
+        {reinterpret_cast<const std::uint8_t*>(command.body.data()), command.body.size()},
+        0,
+        0};
+  }
   tenon_channel_options options{};
   options.size = sizeof options;
   options.to = to;
   options.broker_name = plugin::str(broker);
   options.client = client_;
-  FirstResponse response;
+  AwaitedResponses responses(requests.size());
   tenon_channel* opened = nullptr;
   plugin::ErrorText error;
-  TENON_TRY(checked(channels_.open(host_.ctx(), &options, response.events(), &opened, error.raw()),
+  TENON_TRY(checked(channels_.open(host_.ctx(), &options, responses.events(), &opened, error.raw()),
                     error));
   const auto close = [&](tenon_channel* open) { channels_.close(host_.ctx(), open); };
   const std::unique_ptr<tenon_channel, decltype(close)> channel(opened, close);
-  TENON_TRY(checked(channels_.submit(host_.ctx(), opened, &request, sizeof request, 1, error.raw()),
+  TENON_TRY(checked(channels_.submit(host_.ctx(),
+                                     opened,
+                                     requests.data(),
+                                     sizeof(tenon_command),
+                                     requests.size(),
+                                     error.raw()),
                     error));
-  return response.await();
+  return responses.await();
 }
 
 Result<proto::Command> BrokerLink::invoke(std::string_view address,

@@ -45,6 +45,9 @@ class BrokerLink {
   /// Signed with the account. Any response.
   /// @param master_of  a broker group; empty: this broker, also if it is a replica
   Result<proto::Command> exchange(proto::Command request, std::string_view master_of = {}) const;
+  /// The same for several requests, which the broker handles in their order.
+  Result<std::vector<proto::Command>> pipeline(std::vector<proto::Command> requests,
+                                               std::string_view master_of) const;
   /// A request to this broker that must succeed. Errors as by ops::failure_of().
   Result<proto::Command> call(std::int32_t code) const;
   // The same with the broker's own account.
@@ -71,9 +74,9 @@ class BrokerLink {
   void audit(std::string_view action, std::string_view object, std::string_view detail) const;
 
  private:
-  Result<proto::Command> submit(const proto::Command& command,
-                                std::uint32_t to,
-                                std::string_view broker) const;
+  Result<std::vector<proto::Command>> submit(const std::vector<proto::Command>& commands,
+                                             std::uint32_t to,
+                                             std::string_view broker) const;
 
   const plugin::Host& host_;
   const tenon_host_broker& api_;

@@ -156,7 +156,13 @@ void KnownBrokers::learn(const ops::Rosters& rosters) {
 }
 
 ops::Result<proto::Command> UserTransport::call(const ops::Broker& broker, proto::Command request) {
-  auto response = link_.exchange(std::move(request), broker.name);
+  TENON_TRY(auto responses, pipeline(broker, {std::move(request)}));
+  return std::move(responses.front());
+}
+
+ops::Result<std::vector<proto::Command>> UserTransport::pipeline(
+    const ops::Broker& broker, std::vector<proto::Command> requests) {
+  auto response = link_.pipeline(std::move(requests), broker.name);
   if (response.has_value()) {
     return std::move(response).value();
   }

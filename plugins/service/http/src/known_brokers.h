@@ -69,6 +69,8 @@ class UserTransport final : public ops::Transport {
         known_(known) {}
 
   ops::Result<proto::Command> call(const ops::Broker& broker, proto::Command request) override;
+  ops::Result<std::vector<proto::Command>> pipeline(const ops::Broker& broker,
+                                                    std::vector<proto::Command> requests) override;
   ops::Result<std::optional<proto::TopicRoute>> route(const std::string& topic) override;
   /// With this broker's account: the fields name only brokers that have let the user delete it.
   ops::Result<> delete_route(const proto::KvTable& fields) override;

@@ -13,6 +13,7 @@
 #include "tenon/ops/reader.h"
 #include "tenon/ops/status.h"
 #include "tenon/proto/cut_tail.h"
+#include "tenon/proto/unconfirmed.h"
 #include "tenon/store_tool/log_walk.h"
 #include "tenon/store_tool/tail.h"
 
@@ -235,7 +236,6 @@ bool Resender::master_has(const TailMessage& m) const {
 }
 
 ops::Result<> Resender::send_again(const TailMessage& m, std::int32_t queues) {
-  using Response = proto::ResponseCode;
   // A broker gives up an old half message without a check-back.
   const bool is_half = (m.sys_flag & proto::sys_flag::kTransactionPrepared) != 0;
   const std::int64_t born_ms = is_half ? system_clock().wall_ms() : m.stored.born_ms;
@@ -253,10 +253,9 @@ ops::Result<> Resender::send_again(const TailMessage& m, std::int32_t queues) {
        {"properties", m.properties},
        {"reconsumeTimes", std::to_string(m.stored.reconsume_times)},
        {"maxReconsumeTimes", std::to_string(INT32_MAX)}},
-      {Response::kFlushDiskTimeout, Response::kSlaveNotAvailable, Response::kFlushSlaveTimeout},
+      {},
       std::string(as_text(m.stored.body))};
-  TENON_TRY(const auto response, master_.call(name_, std::move(request)));
-  unconfirmed_ += response.code == Response::kSuccess ? 0U : 1U;
+  TENON_TRY(master_.call(name_, std::move(request)));
   return ok();
 }
 
@@ -335,8 +334,13 @@ void Resender::resend(const store_tool::Tail& tail, ResentJournal& journal) {
     if (done) {
       return;
     }
-    // After a failure that passes, later messages would overtake this one.
     const ops::Failure& why = done.error();
+    if (const auto cause = proto::unconfirmed_cause(why.response)) {
+      ++unconfirmed_;  // It is in the master's log, so the order holds.
+      reasons_.try_emplace(std::string(m.topic), *cause);
+      return;
+    }
+    // After a failure that passes, later messages would overtake this one.
     if (why.code == Errc::kBusy || why.code == Errc::kNotReady ||
         (why.response < 0 && why.code != Errc::kConflict)) {
       journal.sync();
@@ -365,7 +369,7 @@ int Resender::report(std::size_t files) const {
                            present_));
   }
   for (const auto& [count, what] :
-       {std::pair(unconfirmed_, "stored without SEND_OK, so keep the files for now"),
+       {std::pair(unconfirmed_, "not confirmed, so keep the files and run the command again later"),
         std::pair(deleted_, "not sent without --force, because their topic was deleted since"),
         std::pair(damaged_, "damaged places, whose messages cannot be sent"),
         std::pair(rejected_, "not sent, and left for the next run")}) {
@@ -376,7 +380,7 @@ int Resender::report(std::size_t files) const {
   for (const auto& [topic, reason] : reasons_) {
     print_note(escape_controls(fmt::format("topic {}: {}", topic, reason)));
   }
-  return rejected_ + damaged_ > 0 ? kExitFailed : kExitOk;
+  return rejected_ + damaged_ + unconfirmed_ > 0 ? kExitFailed : kExitOk;
 }
 
 /// A broker that does not tell its role, such as RocketMQ's, is taken for the master.
@@ -416,9 +420,10 @@ int resend_tails(const Context& context, const ResendCommand& o) {
 
 void add_store_resend(CLI::App& store, Context& context) {
   const auto o = std::make_shared<ResendCommand>();
-  CLI::App* c = store.add_subcommand("resend",
-                                     "Send the messages that were truncated from a log to the "
-                                     "master, once; exit code 1 if some are rejected or damaged");
+  CLI::App* c = store.add_subcommand(
+      "resend",
+      "Send the messages that were truncated from a log to the "
+      "master, once; exit code 1 if some are rejected, unconfirmed or damaged");
   c->add_option(
        "PATH", o->path, "A store, which may be in use; or parts of a log: a directory or file")
       ->required();

@@ -49,11 +49,11 @@ sdk::Error to_sdk_error(const ops::Failure& failure) {
             .remark = fmt::format("broker {} has no master at the moment; see tenon cluster status",
                                   failure.broker)};
   }
-  return {
-      .code = make_error_code(failure.response >= 0 ? sdk::Errc::kRefused : sdk_code_of(failure)),
-      .response = failure.response,
-      .remark = failure.detail,
-      .broker = failure.broker};
+  const sdk::Errc responded = failure.unconfirmed ? sdk::Errc::kUnconfirmed : sdk::Errc::kRefused;
+  return {.code = make_error_code(failure.response >= 0 ? responded : sdk_code_of(failure)),
+          .response = failure.response,
+          .remark = failure.detail,
+          .broker = failure.broker};
 }
 
 Cluster::Cluster(sdk::Client client, const Access& access)
@@ -184,6 +184,12 @@ ops::Result<proto::Command> Cluster::call(const ops::Broker& broker, proto::Comm
                            std::move(request.body),
                            kAdminTimeout));
   return response;
+}
+
+ops::Result<std::vector<proto::Command>> Cluster::pipeline(const ops::Broker& broker,
+                                                           std::vector<proto::Command> requests) {
+  TENON_TRY(auto responses, link_.pipeline(broker.address, std::move(requests), kAdminTimeout));
+  return responses;
 }
 
 ops::Result<std::optional<proto::TopicRoute>> Cluster::route(const std::string& topic) {

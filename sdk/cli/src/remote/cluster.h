@@ -63,6 +63,8 @@ class Cluster final : public ops::Transport {
   ops::Cluster with_absent(const ops::Cluster& present, const std::vector<sdk::BrokerInfo>& all);
   ops::Cluster among(const std::vector<sdk::BrokerInfo>& brokers, const std::string& cluster);
   ops::Result<proto::Command> call(const ops::Broker& broker, proto::Command request) override;
+  ops::Result<std::vector<proto::Command>> pipeline(const ops::Broker& broker,
+                                                    std::vector<proto::Command> requests) override;
   ops::Result<std::optional<proto::TopicRoute>> route(const std::string& topic) override;
   ops::Result<> delete_route(const proto::KvTable& fields) override;
 

@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include <future>
 #include <latch>
 #include <list>
 #include <utility>
@@ -75,18 +76,41 @@ Result<proto::Command> BrokerLink::exchange(const std::string& address,
                                             const proto::KvTable& fields,
                                             std::string content,
                                             std::chrono::milliseconds timeout) {
-  proto::Command request;
-  request.code = code;
-  request.fields.assign(fields.begin(), fields.end());
-  request.body = std::move(content);
-  if (const sdk::Credentials& account = access_.credentials; !account.empty()) {
-    if (!account.security_token.empty()) {
-      request.set(proto::kAclSecurityToken, account.security_token);
-    }
-    proto::sign(request, account.access_key, account.secret_key);
-  }
+  std::vector<proto::Command> one;
+  one.push_back(
+      {.code = code, .fields = {fields.begin(), fields.end()}, .body = std::move(content)});
+  TENON_TRY(auto responses, pipeline(address, std::move(one), timeout));
+  return std::move(responses.front());
+}
+
+Result<std::vector<proto::Command>> BrokerLink::pipeline(const std::string& address,
+                                                         std::vector<proto::Command> requests,
+                                                         std::chrono::milliseconds timeout) {
   await_names(address);
-  return rpc_->call_blocking(address, std::move(request), timeout);
+  std::vector<std::future<Result<proto::Command>>> awaited;
+  for (proto::Command& request : requests) {
+    if (const sdk::Credentials& account = access_.credentials; !account.empty()) {
+      if (!account.security_token.empty()) {
+        request.set(proto::kAclSecurityToken, account.security_token);
+      }
+      proto::sign(request, account.access_key, account.secret_key);
+    }
+    const auto promise = std::make_shared<std::promise<Result<proto::Command>>>();
+    awaited.push_back(promise->get_future());
+    rpc_->call(address, std::move(request), timeout, [promise](Result<net::RpcAnswer> answer) {
+      if (answer) {
+        promise->set_value(proto::Command::from(*answer.value().command));
+      } else {
+        promise->set_value(std::move(answer).error());
+      }
+    });
+  }
+  std::vector<proto::Command> responses;
+  for (auto& future : awaited) {
+    TENON_TRY(auto response, future.get());
+    responses.push_back(std::move(response));
+  }
+  return responses;
 }
 
 Result<proto::Command> BrokerLink::call(const std::string& address,

@@ -14,6 +14,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace tenon::app {
 
@@ -30,6 +31,10 @@ class BrokerLink {
                                   const proto::KvTable& fields,
                                   std::string content,
                                   std::chrono::milliseconds timeout);
+  /// The same for several requests, which are written in their order before any response is awaited.
+  Result<std::vector<proto::Command>> pipeline(const std::string& address,
+                                               std::vector<proto::Command> requests,
+                                               std::chrono::milliseconds timeout);
 
   /// Any response. @return kNotReady if there is no connection
   Result<proto::Command> call(const std::string& address,

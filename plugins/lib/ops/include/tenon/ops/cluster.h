@@ -31,6 +31,7 @@ struct Failure : Error {
   std::int32_t response = -1;  ///< -1 = it did not respond
   proto::RemarkKind remark_kind = proto::RemarkKind::kOther;
   bool unregistered = false;  ///< as in Broker
+  bool unconfirmed = false;   ///< of a send: the master has the message, but may lose it
 };
 
 template <class T = void>
@@ -53,6 +54,9 @@ class Transport {
   virtual ~Transport() = default;
   /// Any response of the group's master.
   virtual Result<proto::Command> call(const Broker& broker, proto::Command request) = 0;
+  /// The same for up to 256 requests, in their order. An override writes all before it waits.
+  virtual Result<std::vector<proto::Command>> pipeline(const Broker& broker,
+                                                       std::vector<proto::Command> requests);
   /// nullopt if the name servers do not know the topic. @return kUnsupported if there is none
   virtual Result<std::optional<proto::TopicRoute>> route(const std::string& topic) = 0;
   /// Sends DELETE_TOPIC_IN_NAMESRV with these fields to every name server.
@@ -83,6 +87,9 @@ class Cluster {
   Cluster widened() const;
 
   Result<proto::Command> call(std::string_view broker, Request request) const;
+  /// By Transport::pipeline(), so that the requests share their waits for disk and replica.
+  Result<std::vector<Result<proto::Command>>> call_pipelined(std::string_view broker,
+                                                             std::vector<Request> requests) const;
   Result<proto::JsonDocument> call_json(std::string_view broker, Request request) const;
 
   /// Asks all brokers at once. One that fails is missing from then on.
@@ -119,6 +126,7 @@ class Cluster {
   std::function<bool()> keep_going = [] { return true; };
 
  private:
+  Result<const Broker*> reachable(std::string_view name) const;
   Result<> for_each(const std::function<Result<>(std::size_t)>& ask);
 
   Transport& transport_;

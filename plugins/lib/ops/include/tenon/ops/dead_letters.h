@@ -21,6 +21,7 @@
 namespace tenon::ops {
 
 inline constexpr std::string_view kJournalTopic = "TENON_DLQ_JOURNAL";
+inline constexpr std::string_view kResendGroup = "tenon_cli_dlq";
 
 enum class LetterState : std::uint8_t { kPending, kResent, kDiscarded };
 std::string_view to_string(LetterState state) noexcept;
@@ -85,7 +86,8 @@ struct LetterChange {
   std::int64_t now_ms = 0;
 };
 /// A resent letter goes to the group's retry topic, so that no other group gets it again. It keeps
-/// its id, topic and properties, and gets all attempts anew.
+/// its id, topic and properties, and gets all attempts anew. Each step waits for
+/// other changes of its queue to end, and leaves out the letters that they have dealt with.
 Result<Plan> plan_dead_letters(Cluster& cluster, const LetterChange& change);
 
 }  // namespace tenon::ops

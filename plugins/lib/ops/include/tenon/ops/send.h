@@ -1,10 +1,11 @@
-// Sends one message without a producer.
+// Sends messages without a producer.
 #pragma once
 
 #include "tenon/ops/cluster.h"
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace tenon::ops {
 
@@ -25,10 +26,14 @@ struct Receipt {
   std::int64_t offset = 0;
   std::string offset_id{};
   std::string recall_handle{};  ///< of a scheduled message
-  std::string warning{};        ///< it is stored, but not as safely as the broker should
 };
 
+/// A message that the disk or the replica has not confirmed fails with kTimeout and `unconfirmed`.
 Result<Receipt> send_to(const Cluster& cluster, const std::string& broker, Outgoing message);
+/// The same for up to 256 messages, which share their waits for disk and replica.
+Result<std::vector<Result<Receipt>>> send_pipelined(const Cluster& cluster,
+                                                    const std::string& broker,
+                                                    std::vector<Outgoing> messages);
 /// So that whoever looks next finds it. Gives up after some seconds.
 void await_readable(const Cluster& cluster, const std::string& topic, const Receipt& receipt);
 /// To one of the brokers that take the topic; with a queue, always to the first of them. Unless it is
