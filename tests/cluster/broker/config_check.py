@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, cluster, free_port
+from tests.harness import case, cluster, free_port, remoting
 from tests.harness.conf_files import FileBroker, hang_up, refused, run, write
 
 
@@ -113,6 +113,37 @@ def without_effect(ctx):
         broker.start().wait_logged("warning", words)
         assert words in hang_up(broker), text
         broker.stop()
+
+
+@case("flush")
+def flush(ctx):
+    """Sends wait for the disk unless a file says otherwise, and then the check says what that risks."""
+    written = '[storage.options]\nflush = "async"\n'
+    raft = slot("replication", "replication.raft", f'node = 1, peers = ["1@127.0.0.1:{free_port()}"]')
+    for name, text, mode in (
+        ("b.toml", "", "SYNC_FLUSH"),
+        ("b.toml", written, "ASYNC_FLUSH"),
+        ("b.toml", written + "[send]\nsync_flush = true", "SYNC_FLUSH"),
+        ("b.toml", written + raft, None),
+        ("b.conf", "brokerName=broker-a", "SYNC_FLUSH"),
+        ("b.conf", "flushDiskType=ASYNC_FLUSH", "ASYNC_FLUSH"),
+        ("b.conf", "flushDiskType=ASYNC_FLUSH\ntenon.storage.options.flush=sync", "SYNC_FLUSH"),
+    ):
+        broker = broker_of(ctx)
+        broker.path = write(broker.folder, name, text)
+        result = run("tenon", "config", "check", "broker", broker.path, env=broker.env)
+        risks = [line for line in result.stderr.splitlines() if "a power cut loses" in line]
+        assert result.returncode == 0 and len(risks) == (mode == "ASYNC_FLUSH"), (text, result)
+        if mode:
+            assert f"flushDiskType={mode}".encode() in broker.start().call(remoting.GET_CONFIG).body.split(), text
+            broker.stop()
+
+    def converted(text):
+        return run("tenon", "config", "convert", write(ctx.temp("convert"), "broker.conf", text)).stdout
+
+    assert 'flush = "async"' in converted("flushDiskType=ASYNC_FLUSH")
+    other = converted("flushDiskType=ASYNC_FLUSH\ntenon.storage.plugin=acme.store")
+    assert "acme.store" in other and "flush" not in other, other
 
 
 @case("near-misses")

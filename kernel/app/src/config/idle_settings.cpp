@@ -182,4 +182,15 @@ std::vector<std::string> idle_settings(const BrokerProgram& program) {
   return out;
 }
 
+std::vector<std::string> risky_settings(const BrokerProgram& program) {
+  const std::set<std::string> facts = facts_of(program, list_keys(program));
+  if (!facts.contains("tenon.store.file.flush=\"async\"") || program.broker.sync_flush ||
+      facts.contains("tenon.replication.raft")) {
+    return {};
+  }
+  return {
+      "with flush = \"async\" (flushDiskType=ASYNC_FLUSH), a power cut loses the messages that "
+      "were acknowledged last; remove it to wait for the disk"};
+}
+
 }  // namespace tenon::app

@@ -150,8 +150,15 @@ void derive_store(RocketmqFile& file) {
              "storage.options.commitlog_readonly_folders",
              absolute_folders(*older));
   }
-  if (file.word("flushDiskType", {"ASYNC_FLUSH", "SYNC_FLUSH"}) == "SYNC_FLUSH") {
-    file.set("flushDiskType", "storage.options.flush", std::string("sync"));
+  // Nearly every broker.conf has ASYNC_FLUSH, which must not give another storage an unknown option.
+  const auto storage =
+      file.text("tenon.storage.plugin").value_or(file.text("tenon.storage.path").value_or(""));
+  const bool has_files = storage.empty() || storage.find("tenon.store.file") != std::string::npos;
+  if (const auto flush = file.word("flushDiskType", {"ASYNC_FLUSH", "SYNC_FLUSH"});
+      flush == "SYNC_FLUSH" || (flush && has_files)) {
+    file.set("flushDiskType",
+             "storage.options.flush",
+             std::string(flush == "SYNC_FLUSH" ? "sync" : "async"));
   }
   const bool lmq = file.flag("enableLmq").value_or(false);
   if (file.flag("enableMultiDispatch").value_or(false) || lmq) {

@@ -1,6 +1,7 @@
 // tenon config print|check|convert
 #include "commands/context.h"
 #include "config/broker_program.h"
+#include "config/idle_settings.h"
 #include "local/ignored_settings.h"
 #include "namesrv_program.h"
 
@@ -143,6 +144,9 @@ Result<> check_program(Result<Program> loaded, std::string_view file, ConfigRema
   TENON_TRY(complete(program));
   log_notes(program.notes);
   if constexpr (std::is_same_v<Program, BrokerProgram>) {
+    for (std::string& risk : risky_settings(program)) {
+      remarks.notes.push_back(std::move(risk));
+    }
     check_store_settings(program, file, remarks);
   }
   return check_parts(program);
