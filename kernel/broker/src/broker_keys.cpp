@@ -199,13 +199,15 @@ void describe_send(config::Visitor& v, BrokerConfig& c) {
   v.key("properties_max_bytes",
         &c.properties_max_bytes,
         {.doc = "Largest properties text.", .min = 1, .max = 32767});
-  v.key("sync_flush",
-        &c.sync_flush,
-        {.doc = "A send is answered after the disk has it.",
-         .rocketmq = "flushDiskType = SYNC_FLUSH"});
+  v.key(
+      "sync_flush",
+      &c.sync_flush,
+      {.doc = "Sends wait for the disk even if the storage does not ask for that, as it does with "
+              "flush = \"sync\".",
+       .per_node = true});
   v.live("sync_flush_timeout_ms",
          &c.sync_flush_timeout_ms,
-         {.doc = "How long a send waits for that.",
+         {.doc = "How long a send waits for the disk.",
           .rocketmq = "syncFlushTimeout",
           .min = 100,
           .max = 60'000});

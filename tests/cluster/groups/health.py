@@ -211,7 +211,7 @@ def differences(ctx):
         same,
         {
             "replication": {"plugin": "tenon.replication.sync"},
-            "send": {"sync_flush": True},
+            "storage": {"options": {"flush": "async"}},
             "feature": [{"plugin": "tenon.feature.dedup"}],
         },
     )
@@ -219,7 +219,7 @@ def differences(ctx):
     switch("hour-ahead")
     change(pair.master, "fileReservedTime=48")
     wait_found(replica, "replication_differs", "tenon.replication.sync here", "tenon.replication.async on the master")
-    wait_found(replica, "flush_differs", "true here, but false")
+    wait_found(replica, "flush_differs", "async here, but sync")
     wait_found(replica, "features_differ", "tenon.feature.dedup")
     wait_found(replica, "retention_differs", "87600 here, but 48", pair.master.address)
     wait_found(replica, "clock_differs", "ahead of")

@@ -28,7 +28,7 @@ Difference difference_in(std::string_view setting) {
   static constexpr auto kNamed =
       std::to_array<Difference>({{"release", "release_differs"},
                                  {"replication.plugin", "replication_differs"},
-                                 {"send.sync_flush", "flush_differs"},
+                                 {"flush", "flush_differs"},
                                  {"features", "features_differ"},
                                  {"send.message_delay_level", "features_differ"},
                                  {"retention.file_reserved_hours", "retention_differs"},

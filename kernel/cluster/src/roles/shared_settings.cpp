@@ -137,6 +137,7 @@ SharedSettings::Values SharedSettings::values() const {
   BrokerConfig config = node_.deps().config;
   Values all{{"release", TENON_VERSION},
              {"replication.plugin", node_.replication().id()},
+             {"flush", config.sync_flush || node_.deps().log.commits() ? "sync" : "async"},
              {"features", node_.deps().features.ids()},
              {"tls.mode", tls::settings_of(config.tls).at("tls.mode")},
              {"tls.client_ca", config.tls.client_ca.empty() ? "unset" : "set"},
