@@ -26,13 +26,14 @@ ROUNDS = 5  # their median leaves out work that the clock starts now and then
 RECOVERY = "recovery after SIGKILL: broker"
 UNSTEADY = {"single send, 1 KiB: SDK"}  # timing decides which thread reads the response
 # Under callgrind everything is late, and none of that is overload. The scrubber works by the clock, and so do
-# the manifests, which shorten a recovery.
+# the manifests, which shorten a recovery. How many messages share a sync depends on the disk.
 SETTINGS = """
 [threads]
 fast_failure = false
 [send]
 page_cache_busy_ms = 60000
 [storage.options]
+flush = "async"
 scrub_rate = "0B"
 queue_flush_thorough = "1h"
 """

@@ -16,9 +16,7 @@ CONFIG = {
     "send": {"message_delay_level": "1s"},
     "pull": {"slave_read": True},
     "txn_check": {"plugin": "tenon.txn.default", "options": {"max_checks": 100000}},
-    "storage": {
-        "options": {"flush": "sync", "multi_dispatch": True, "index_slots": 100, "index_items": 400, "scrub_rate": "0B"}
-    },
+    "storage": {"options": {"multi_dispatch": True, "index_slots": 100, "index_items": 400, "scrub_rate": "0B"}},
 }
 
 

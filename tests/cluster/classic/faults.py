@@ -1,5 +1,6 @@
 """A real pair under faults: kills, lost tails, partitions, full and failing disks."""
 
+import contextlib
 import glob
 import json
 import os
@@ -93,7 +94,7 @@ def crash_images(ctx, mode):
     pair.fill(100)
     whole = pair.settle().slave.end()
     pair.proxy.pass_only(500)
-    with pair.master.client() as c:
+    with pair.master.client(timeout=1) as c, contextlib.suppress(TimeoutError):  # it may wait for the replica
         pair.ledger.send(c, 1000)
     wait_for("half a record arrives", lambda: pair.master.status()["peers"][0]["acked"] > whole)
     assert pair.slave.end() == whole and sum(queue_ends(pair.slave)) <= 100

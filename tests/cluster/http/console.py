@@ -342,7 +342,7 @@ def settings_and_files(ctx):
     """Each broker's settings and options; bodies and definitions as files and on the clipboard."""
     namesrv = NameServer(ctx).start()
     web = serve(ctx, namesrv, {"send": {"message_max_bytes": "1MiB"}})
-    other = node(ctx, namesrv, 0, "async", {"broker": {"name": "broker-b"}, "storage": {"options": {"flush": "sync"}}})
+    other = node(ctx, namesrv, 0, "async", {"broker": {"name": "broker-b"}, "storage": {"options": {"flush": "async"}}})
     other.start()
     web.until("both groups", "cluster/overview", lambda r: len(r["brokers"]) == 2)
     long, binary = ("订单 17\r\n" * 20_000).encode(), bytes(range(256)) * 400
@@ -358,7 +358,7 @@ def settings_and_files(ctx):
     b = Browser(ctx)
 
     b.open(web.url + "#/settings")
-    b.wait_text(".tile", "Flush\nasync")
+    b.wait_text(".tile", "Flush\nsync")
     b.wait_text(".tile", "Replication\nnone")
     b.wait_text("tr", "send.message_max_bytes\t1MiB", "default 4MiB")
     assert not any("hold_ms" in row for row in b.texts("tr"))
@@ -366,10 +366,10 @@ def settings_and_files(ctx):
     b.type("input[type=search]", "hold_ms")
     b.wait_text("tr", "forwarding.hold_ms\t2800")
     b.click("select[name=node] option", "broker-b")
-    b.wait_text(".tile", "Flush\nsync")
+    b.wait_text(".tile", "Flush\nasync")
     b.wait_text(".tile", "Replication\nasync")
     b.click("a", "Options of the plug-ins")
-    b.wait_text(".card", "tenon.store.file", "flush\tsync", "default async")
+    b.wait_text(".card", "tenon.store.file", "flush\tasync", "default sync")
     b.wait_text(".card", "tenon.replication.async", "slave_timeout_ms")
     assert "scrub_rate" not in b.texts("main")[0] and "offset" not in b.texts(".card")[0].lower()
     b.screenshot("plugins")

@@ -78,17 +78,17 @@ def in_force(ctx):
     web = serve(ctx, config={"txn_check": {"plugin": "tenon.txn.default", "options": {"max_checks": 5}}})
     done(web.broker.call(UPDATE_CONFIG, body=b"fileReservedTime=5\ndeleteWhen=03;15"))
     web.broker.config["txn_check"]["options"]["max_checks"] = 6
-    web.broker.config["storage"]["options"]["flush"] = "sync"
+    web.broker.config["storage"]["options"]["flush"] = "async"
     web.broker.argv()
     web.broker.tool("reload")
     told = web.v1("cluster/settings")
     settings = values(told["settings"])
     assert (settings["retention.file_reserved_hours"], settings["retention.delete_when"]) == ("5", '"03;15"')
     assert options(told, "tenon.txn.default")["max_checks"] == "6"
-    assert told["flush"] == options(told, "tenon.store.file")["flush"] == "async"
+    assert told["flush"] == options(told, "tenon.store.file")["flush"] == "sync"
     web.broker.stop()
     web.broker.start()
-    assert web.v1("cluster/settings")["flush"] == "sync"
+    assert web.v1("cluster/settings")["flush"] == "async"
 
 
 @case("other-nodes")

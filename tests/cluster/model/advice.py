@@ -122,5 +122,5 @@ class Adviser:
     def _make_same(self, node, finding):
         if finding["id"] == "retention_differs":
             self.site.keep_log(KEPT_HOURS)
-        elif (flush := self.site.head.options.get("flush", "async")) != node.options.get("flush", "async"):
+        elif (flush := self.site.head.options.get("flush", "sync")) != node.options.get("flush", "sync"):
             self.w.restart(node, lambda: node.options.update(flush=flush))

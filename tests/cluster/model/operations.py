@@ -42,7 +42,7 @@ VALUES = {
     "harm": tuple(harms.HARMS),
     "microseconds": (0, 300, 3000),
 }
-SETTINGS = {"multi_dispatch": (True, False), "flush": ("async", "sync"), "queue_ext": (False, True)}
+SETTINGS = {"multi_dispatch": (True, False), "flush": ("sync", "async"), "queue_ext": (False, True)}
 Operation = collections.namedtuple("Operation", "function arguments weight on_nodes")
 OPERATIONS = {}
 

@@ -196,6 +196,12 @@ ConfigNode small_store_options() {
   return options;
 }
 
+ConfigNode async_store_options() {
+  ConfigNode options = small_store_options();
+  options.set("flush", ConfigNode{std::string("async")});
+  return options;
+}
+
 BrokerConfig test_config(const std::filesystem::path& root) {
   BrokerConfig config;
   config.name = "broker-t";

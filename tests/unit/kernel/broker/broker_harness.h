@@ -72,6 +72,8 @@ class Client {
 
 /// Small files, so that a test costs no gigabytes.
 ConfigNode small_store_options();
+/// The same, for a Log without a broker: nobody waits there, and an append is readable at once.
+ConfigNode async_store_options();
 BrokerConfig test_config(const std::filesystem::path& root);
 std::unique_ptr<host::PluginRegistry> test_registry();
 /// Adds a linked-in plug-in. @return its id

@@ -25,7 +25,7 @@ namespace tenon::broker::test {
 
 /// Queue files that last for the whole test: a new one is not the steady state.
 inline ConfigNode large_queue_files() {
-  ConfigNode options = small_store_options();
+  ConfigNode options = async_store_options();
   ConfigNode bytes;
   bytes.value = std::int64_t{6'000'000};
   options.set("queue_file_bytes", bytes);

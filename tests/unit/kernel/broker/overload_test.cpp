@@ -512,7 +512,7 @@ TEST_SUITE("broker/overload") {
     // broker §23.8
     constexpr int kCount = 12;
     StallingDisk disk;
-    TxnBroker b;
+    TxnBroker b({.async_flush = true});  // only then does an append itself wait for the disk
     Client c(b.port());
     std::vector<SentHalf> halves;
     for (int i = 0; i < kCount; ++i) {

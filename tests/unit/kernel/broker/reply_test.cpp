@@ -1,4 +1,5 @@
 // Request-reply (spec: broker §15.1, remoting §6.3). Headers as a 4.9.7 broker and client sent them.
+#include "../../../support/wait_until.h"
 #include "broker_harness.h"
 
 #include "tenon/base/endian.h"
@@ -86,8 +87,11 @@ TEST_SUITE("broker/reply") {
     CHECK(text_field(answer, "msgId").size() == 32);
     CHECK(long_field(answer, "queueId") == 0);
     CHECK(long_field(answer, "queueOffset") == 0);
-    const auto pulled = replier.call(pull_command({.topic = kReplyTopic}));
-    REQUIRE(pulled.code == 0);
+    proto::Command pulled;  // the response has waited for the requester, and not for the disk
+    REQUIRE(tenon::test::wait_until([&] {
+      pulled = replier.call(pull_command({.topic = kReplyTopic}));
+      return pulled.code == 0;
+    }));
     const auto stored = messages_of(pulled);
     REQUIRE(stored.size() == 1);
     CHECK(as_text(stored[0].body) == "the reply");

@@ -245,7 +245,7 @@ class Node {
 
   Folder folder;
   const Clock& clock;
-  ConfigNode options = small_store_options();
+  ConfigNode options = async_store_options();
   std::unique_ptr<host::PluginRegistry> registry = test_registry();
   BrokerConfig config;
   proto::HostAddr address = proto::parse_host_addr("127.0.0.1:10911").value();

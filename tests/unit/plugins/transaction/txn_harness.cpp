@@ -39,7 +39,7 @@ TxnBroker::TxnBroker(TxnBrokerSpec s, std::shared_ptr<TempFolder> folder)
 }
 
 void TxnBroker::start() {
-  options_ = small_store_options();
+  options_ = spec.async_flush ? async_store_options() : small_store_options();
   registry_ = test_registry();
   REQUIRE(registry_->add_static(&tenon_entry_txn_default).has_value());
   BrokerConfig config = test_config(folder_->path());

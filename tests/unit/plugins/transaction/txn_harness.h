@@ -29,6 +29,7 @@ struct TxnBrokerSpec {
   std::uint32_t op_batch_bytes = 4096;
   bool reject = false;
   bool commit_exhausted = false;
+  bool async_flush = false;
 };
 
 class TxnBroker {
