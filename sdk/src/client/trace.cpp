@@ -105,7 +105,10 @@ std::string TraceLog::new_id() {
   return id;
 }
 
-void TraceLog::sent(std::int64_t begin_ms, const SendAttempt& attempt, const Receipt& receipt) {
+void TraceLog::sent(std::int64_t begin_ms,
+                    const SendAttempt& attempt,
+                    const Receipt& receipt,
+                    bool confirmed) {
   add(trace_record({"Pub",
                     std::to_string(begin_ms),
                     region_or_default(receipt.region),
@@ -119,7 +122,7 @@ void TraceLog::sent(std::int64_t begin_ms, const SendAttempt& attempt, const Rec
                     std::to_string(attempt.cost.count()),
                     type_text(attempt.kind),
                     receipt.offset_id,
-                    flag_text(true)}),
+                    flag_text(confirmed)}),
       attempt.id,
       attempt.keys);
 }

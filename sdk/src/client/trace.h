@@ -39,7 +39,10 @@ class TraceLog final : public std::enable_shared_from_this<TraceLog> {
   bool traces(std::string_view topic) const noexcept { return !topic.starts_with(topic_); }
   std::string new_id();  ///< only while the client lives, unlike consumed()
 
-  void sent(std::int64_t begin_ms, const SendAttempt& attempt, const Receipt& receipt);
+  void sent(std::int64_t begin_ms,
+            const SendAttempt& attempt,
+            const Receipt& receipt,
+            bool confirmed);
   void recalled(std::string_view group,
                 std::string_view topic,
                 std::string_view id,

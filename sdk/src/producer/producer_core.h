@@ -191,8 +191,12 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   void count_failed(std::size_t sends);
   SendAttempt seen_attempt(const SendOp& op, std::size_t index) const;
   void see_begin(SendOp& op);
-  void see_end(SendOp& op, const Result<Receipt>& result, bool traced);
-  void see_result(const SendOp& op, std::size_t index, const Result<Receipt>& result, bool traced);
+  /// @param traced  where the message is stored, for the trace; null: no record
+  void see_end(SendOp& op, const Result<Receipt>& result, const Result<Receipt>* traced);
+  void see_result(const SendOp& op,
+                  std::size_t index,
+                  const Result<Receipt>& result,
+                  const Result<Receipt>* traced);
 
   Receipt make_receipt(const SendOp& op, const proto::CommandView& response) const;
   std::int64_t remaining_ms(const SendOp& op) const noexcept;

@@ -331,7 +331,7 @@ void ProducerCore::on_oneway(SendOp* op, tenon::Result<net::RpcAnswer> written) 
   receipt.id = op->id;
   receipt.queue = {op->topic, broker_name(*op), op->header.queue_id};
   Result<Receipt> result(std::move(receipt));
-  see_end(*op, result, false);
+  see_end(*op, result, nullptr);
   complete(op, std::move(result));
 }
 
@@ -349,10 +349,16 @@ void ProducerCore::on_answer(SendOp* op, tenon::Result<net::RpcAnswer> answer) {
 }
 
 void ProducerCore::on_response(SendOp* op, const proto::CommandView& response) {
+  const bool traced =
+      op->seen && tracer_ != nullptr && response.field(proto::prop::kTraceSwitch) != "false";
   if (response.code != proto::ResponseCode::kSuccess) {
     Error error = from_send_answer(response.code, response.remark, broker_name(*op));
-    if (op->unconfirmed && error.is(Errc::kUnconfirmed)) {
-      *op->unconfirmed = make_receipt(*op, response);
+    if (error.is(Errc::kUnconfirmed)) {
+      const Result<Receipt> stored(make_receipt(*op, response));
+      see_end(*op, error, traced ? &stored : nullptr);
+      if (op->unconfirmed) {
+        *op->unconfirmed = *stored;
+      }
     }
     on_failure(op, std::move(error));
     return;
@@ -362,7 +368,7 @@ void ProducerCore::on_response(SendOp* op, const proto::CommandView& response) {
     op->batch->offered = response.field(proto::kBatchCodecsField).has_value();
   }
   Result<Receipt> result(make_receipt(*op, response));
-  see_end(*op, result, !op->seen || response.field(proto::prop::kTraceSwitch) != "false");
+  see_end(*op, result, traced ? &result : nullptr);
   complete(op, std::move(result));
 }
 
@@ -425,7 +431,7 @@ void ProducerCore::on_failure(SendOp* op, Error error) {
     }
   }
   if (op->seen) {
-    see_end(*op, error, false);
+    see_end(*op, error, nullptr);
   }
   // While retries are left for other brokers, the send tries those first.
   const bool waits = replicated || (!op->may_switch && finds_broker_away(*op, error));

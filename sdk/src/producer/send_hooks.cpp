@@ -151,7 +151,9 @@ void ProducerCore::see_begin(SendOp& op) {
   }
 }
 
-void ProducerCore::see_end(SendOp& op, const Result<Receipt>& result, bool traced) {
+void ProducerCore::see_end(SendOp& op,
+                           const Result<Receipt>& result,
+                           const Result<Receipt>* traced) {
   if (!std::exchange(op.seen, false)) {
     return;
   }
@@ -160,16 +162,20 @@ void ProducerCore::see_end(SendOp& op, const Result<Receipt>& result, bool trace
     return;
   }
   Result<Receipt> own = Receipt();
+  Result<Receipt> own_traced = Receipt();
   for (std::size_t i = 0; i < op.batch->size(); ++i) {
     op.batch->result_of(i, result, own);
-    see_result(op, i, own, traced);
+    if (traced != nullptr) {
+      op.batch->result_of(i, *traced, own_traced);
+    }
+    see_result(op, i, own, traced != nullptr ? &own_traced : nullptr);
   }
 }
 
 void ProducerCore::see_result(const SendOp& op,
                               std::size_t index,
                               const Result<Receipt>& result,
-                              bool traced) {
+                              const Result<Receipt>* traced) {
   SendAttempt attempt = seen_attempt(op, index);
   attempt.cost = std::chrono::milliseconds((client_.clock().mono_ns() - op.attempt_ns) / 1'000'000);
   if (result && counting_.load(std::memory_order_relaxed)) {
@@ -177,10 +183,9 @@ void ProducerCore::see_result(const SendOp& op,
                      sent_body_bytes(op, index),
                      std::chrono::microseconds((client_.clock().mono_ns() - op.begin_ns) / 1'000));
   }
-  // Trap: a send that ended in an error leaves no record (client §4.16).
-  if (tracer_ != nullptr && traced && result && !attempt.oneway &&
-      tracer_->log->traces(attempt.topic)) {
-    tracer_->log->sent(op.seen_ms, attempt, *result);
+  // Trap: a send that ended in an error leaves no record, unless it is only unconfirmed (client §4.16).
+  if (traced != nullptr && tracer_->log->traces(attempt.topic)) {
+    tracer_->log->sent(op.seen_ms, attempt, **traced, result.has_value());
   }
   for (const SendHook& hook : options_.hooks) {
     if (hook.after) {

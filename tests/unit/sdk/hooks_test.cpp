@@ -317,7 +317,7 @@ TEST_SUITE("sdk/trace") {
     Receipt r;
     r.region = "DefaultRegion";
     r.offset_id = "C0A8000100002A9F0000000000001234";
-    f.client->tracer()->log->sent(1'700'000'000'000, a, r);
+    f.client->tracer()->log->sent(1'700'000'000'000, a, r, true);
     const std::vector<std::string> lines = f.records(1);
     REQUIRE(lines.size() == 1);
     CHECK(lines[0].size() + 1 == 145);
@@ -414,7 +414,7 @@ TEST_SUITE("sdk/trace") {
     Message own = text("own");
     own.topic = kTraceTopic;
     CHECK(p.send(std::move(own), {}).has_value());
-    CHECK(p.send(text("weak"), {}).has_value());
+    CHECK_FALSE(p.send(text("weak"), {}).has_value());
     std::vector<std::string> lines;
     for (std::string& line : f.records(2)) {
       if (line.starts_with("Pub|")) {

@@ -151,11 +151,11 @@ TEST_SUITE("sdk/transaction") {
         o.answer->set("queueId", std::int64_t{0}).set("queueOffset", std::int64_t{5});
         return o;
       });
-      const auto r =
-          blocking ? f.core->send(payment(), {})
-                   : detail::wait_for<TransactionReceipt>([&](TransactionProducer::Callback done) {
-                       f.core->start(payment(), std::move(done), {});
-                     });
+      const auto r = blocking
+                         ? f.core->send(payment(), {})
+                         : wait_for<TransactionReceipt>([&](TransactionProducer::Callback done) {
+                             f.core->start(payment(), std::move(done), {});
+                           });
       REQUIRE_FALSE(r.has_value());
       CHECK(r.error().response == status);
       CHECK(r.error().outcome_unknown);
