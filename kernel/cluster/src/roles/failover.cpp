@@ -656,9 +656,12 @@ void Failover::await_polls() {
         return p.second.at_ms <= since_ms && since_ms - p.second.at_ms < kSilentReplicaMs;
       });
     };
-    for (; waits() && steady_ms(d_.clock) < since_ms + kSilentReplicaMs;
-         std::this_thread::sleep_for(kDrainPoll)) {
+    // A replica that is near has polled again within the first pause.
+    for (std::chrono::milliseconds pause{1};
+         waits() && steady_ms(d_.clock) < since_ms + kSilentReplicaMs;
+         pause = std::min(2 * pause, kDrainPoll)) {
       metadata_.wake_watchers();
+      std::this_thread::sleep_for(pause);
     }
   }
 }
