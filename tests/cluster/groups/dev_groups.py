@@ -37,10 +37,8 @@ class Dev:
         assert self.process.wait(HANG) == 0
         self.process.stdout.close()
 
-    def sends(self, body, *options):
-        return (
-            tool("send", "--namesrv", self.told["namesrv"], "--topic", "Try", "--body", body, *options).returncode == 0
-        )
+    def send(self, body, *options):
+        return tool("send", "--namesrv", self.told["namesrv"], "--topic", "Try", "--body", body, *options)
 
 
 def status(address):
@@ -53,7 +51,7 @@ def fail_over(ctx, mode):
     assert len(brokers) == (3 if mode == "raft" else 2)
     master = dev.told["broker"]
     other = next(address for address in brokers if address != master)
-    assert dev.sends("before", "--timeout", "1m")
+    assert dev.send("before", "--timeout", "1m").returncode == 0
     sent = time.monotonic()
     wait_for("the copy", lambda: status(other)["log"]["end"] == status(master)["log"]["end"] > 0)
 
@@ -76,7 +74,12 @@ def fail_over(ctx, mode):
         assert "tenon raft transfer" in tool("broker", "promote", "--broker", other).stderr
     else:
         wait_for("the promotion", lambda: tool("broker", "promote", "--broker", other).returncode == 0, every=0.3)
-    wait_for("a send to the new master", lambda: dev.sends("after"), every=0.3)
+
+    def is_stored():  # the master of a synchronous pair now has no replica to confirm it
+        sent = dev.send("after")
+        return "SLAVE_NOT_AVAILABLE" in sent.stderr if mode == "sync" else sent.returncode == 0
+
+    wait_for("a send to the new master", is_stored, every=0.3)
     got = set()
     while got != {"before", "after"}:  # a send that timed out may be stored too
         consumed = tool(

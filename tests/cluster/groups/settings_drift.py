@@ -1,7 +1,6 @@
 """The finding about a replica whose settings differ from its master's."""
 
 import json
-import re
 import sys
 import tomllib
 from pathlib import Path
@@ -68,12 +67,10 @@ def shipped(ctx):
         assert not {key for key, _ in keys(one) ^ keys(other)} & shared.keys()
 
 
-@case("settings/flush-as-advised")
-def flush_as_advised(ctx):
-    """The manual's lines against a power cut raise no finding, and hold after a change of roles."""
-    page = (Path(__file__).parents[3] / "docs/replication/pairs.md").read_text()
-    advised = tomllib.loads(re.search(r"power cut of both.*?on all members.*?```toml(.*?)```", page, re.DOTALL)[1])
-    pair = Pair(ctx, "sync", advised).join()
+@case("settings/default-flush")
+def default_flush(ctx):
+    """Sends wait for the disk also after a change of roles, and that raises no finding."""
+    pair = Pair(ctx, "sync").join()
     succeeds(pair.master.tool("demote"))
     succeeds(pair.slave.tool("promote"))
     pair.swap()
