@@ -10,8 +10,9 @@ from tests import harness
 from tests.compat.released_group import CONFIG, EVENTS, Member, account_fields, add_user, lead, new_group
 from tests.compat.released_store import bodies, wait_equal
 from tests.compat.releases import built_bin
-from tests.harness import case, cluster, done, pop_client, popping, remoting, wait_for
+from tests.harness import NameServer, case, cluster, done, merged, pop_client, popping, remoting, wait_for
 from tests.harness.audit import Producer, audit
+from tests.harness.findings import findings, wait_found
 from tests.harness.pair import (
     MODES,
     PATIENT,
@@ -160,6 +161,29 @@ def upgrade_pair(ctx, mode):
     producer.stop()
     pair.verify()
     return f"{audit(pair.ledger, pair.master)} messages"
+
+
+@case("default-flush")
+def default_flush(ctx):
+    """The release has another default, which is no finding on either side. The retention shows that they compare."""
+    namesrv, options = NameServer(ctx).start(), dict(PATIENT, allow_unprotected_port=True)
+    for released in (0, 1):
+        name = {"broker": {"name": f"broker-{released}"}}
+        master, replica = members = [
+            Member(
+                ctx,
+                namesrv,
+                i,
+                "tenon.replication.async",
+                options,
+                merged(CONFIG, {**name, "retention": {"file_reserved_hours": 100 + i}}),
+            )
+            for i in (0, 1)
+        ]
+        members[released].bin = release_bin()
+        master.start()
+        wait_found(replica.start(), "retention_differs")
+        assert "flush_differs" not in findings(replica)
 
 
 for kind in MODES:
