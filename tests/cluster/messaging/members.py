@@ -96,6 +96,7 @@ def new_topic(ctx):
         send(c, "refunded", topic="Refunds")
         web.join(new, "new", "G", "Refunds", version=2)
         web.join(old, "old", "G", "Orders")
+        wait_for("the leader has one", lambda: c.call(remoting.CONSUMER_CONNECTIONS, {"consumerGroup": "G"}).code == 0)
         wait_for("the leader has both", lambda: len(shown(c)["connectionSet"]) == 2)
         assert pulled(new, topic="Refunds", version=2) == ["refunded"]
         assert topics() == {"Orders", "Refunds"}
