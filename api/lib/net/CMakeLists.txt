@@ -17,6 +17,7 @@ tenon_library(net LAYER 3
     src/rpc_connect.cpp
     src/rpc_lone_caller.cpp
     src/rpc_session.cpp
+    src/send_scope.cpp
     src/server.cpp
     src/socket_loan.cpp
     src/socket_util.cpp
@@ -37,4 +38,5 @@ tenon_library(net LAYER 3
     include/tenon/net/peer_log.h
     include/tenon/net/proxy_protocol.h
     include/tenon/net/rpc_client.h
+    include/tenon/net/send_scope.h
     include/tenon/net/tls.h)

@@ -126,6 +126,8 @@ class TcpConnection final : public Connection, public Closable {
 
   /// Does what is due: write, close, read on. Thread: any I/O thread.
   void serve();
+  /// For the SendScope that has taken it. Thread: that one.
+  void write_in_place_of_post();
 
  private:
   enum class Writer : std::uint8_t { kNone, kCaller, kIoThread };

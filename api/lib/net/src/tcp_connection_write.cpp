@@ -3,6 +3,7 @@
 
 #include "tenon/base/check.h"
 #include "tenon/base/log.h"
+#include "tenon/net/send_scope.h"
 
 #include <algorithm>
 #include <array>
@@ -148,12 +149,20 @@ void TcpConnection::send(OutFrame frame) {
   }
   if (in_event) {
     mark(*here);
-  } else if (must_serve) {
+  } else if (must_serve && !SendScope::take(self())) {
     thread_->serve(self());
   }
   if (queued_bytes() > group_->limits().out_max_bytes && bytes > 0) {
     close(CloseReason::kSlowReader);
   }
+}
+
+void TcpConnection::write_in_place_of_post() {
+  {
+    const std::scoped_lock lock(out_mutex_);
+    serve_posted_ = false;
+  }
+  write_queued(Writer::kCaller);
 }
 
 TcpConnection::Append TcpConnection::append(const RpcEncoder& encode, std::int32_t opaque) {

@@ -1,5 +1,7 @@
 #include "log/waiters.h"
 
+#include "tenon/net/send_scope.h"
+
 #include <iterator>
 #include <utility>
 #include <vector>
@@ -28,6 +30,7 @@ void Waiters::moved(std::uint64_t watermark) noexcept {
       waiters_.erase(waiters_.begin());
     }
   }
+  const net::SendScope responses;
   for (Done& done : ready) {
     done(true);
   }

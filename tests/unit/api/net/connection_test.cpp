@@ -2,6 +2,7 @@
 #include "net_fixture.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/net/send_scope.h"
 
 #include <algorithm>
 #include <random>
@@ -32,6 +33,35 @@ TEST_SUITE("net/connection frames") {
       REQUIRE(answer.opaque == 42);
       REQUIRE(answer.body == "body");
     }
+  }
+
+  TEST_CASE(
+      "a SendScope writes its first connections without their I/O thread, and the rest by it") {
+    TestServer server;
+    std::vector<RawClient> clients;
+    for (std::size_t i = 1; i <= 3; ++i) {
+      clients.emplace_back(server.port());
+      REQUIRE(Waiter::poll([&] { return server.handler.opened_count() == i; }));
+    }
+    std::atomic<bool> held{false};
+    server.pool->at(0).post([&] {
+      held = true;
+      Waiter::poll([&] { return !held; }, 60s);
+    });
+    REQUIRE(Waiter::poll([&] { return held.load(); }));
+    for (int round = 0; round < 2; ++round) {
+      const SendScope scope;
+      for (const char* text : {"a", "b"}) {
+        for (const ConnectionPtr& connection : server.handler.opened) {
+          connection->send(std::string(text));
+        }
+      }
+    }
+    CHECK(clients[0].read(4) == "abab");
+    CHECK(clients[1].read(4) == "abab");
+    CHECK(clients[2].read(1, 10ms).empty());
+    held = false;
+    CHECK(clients[2].read(4) == "abab");
   }
 
   TEST_CASE("a frame is understood byte by byte") {
