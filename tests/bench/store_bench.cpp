@@ -1,4 +1,5 @@
 // Appends per second of the file store, one thread, and the longest append over file changes.
+// No line waits for the disk. With --sync 1, the store flushes synchronously beside the appends.
 //
 //   store_bench [--dir FOLDER] [--seconds S]
 //   store_bench roll [--dir FOLDER] [--rolls N] [--file-mib M] [--rate MB_PER_S] [--body B]
@@ -168,7 +169,7 @@ void measure(const std::filesystem::path& dir, const Setting& setting, double se
   const double copy =
       copy_speed(dir, batch.record_bytes(), static_cast<std::size_t>(setting.file_bytes));
   std::printf(
-      "body=%zu batch=%zu file_mib=%lld keys=%d appends_per_s=%.0f appends_per_cpu_s=%.0f "
+      "syncs=no body=%zu batch=%zu file_mib=%lld keys=%d appends_per_s=%.0f appends_per_cpu_s=%.0f "
       "mb_per_cpu_s=%.0f memcpy_mb_per_cpu_s=%.0f share=%.2f longest_append_ms=%.2f files=%.0f "
       "open_ms=%.1f rss_anon_kib=%ld rss_file_kib=%ld\n",
       setting.body,

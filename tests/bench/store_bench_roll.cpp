@@ -152,9 +152,7 @@ int run_roll(const RollOptions& options) {
   FakeHost host(folder);
   host.record_arrivals = false;
   host.set("commitlog_file", static_cast<std::int64_t>(options.file_bytes));
-  if (options.sync) {
-    host.set("flush", std::string("sync"));
-  }
+  host.set("flush", std::string(options.sync ? "sync" : "async"));
   StoreInstance store(tenon_entry_store_file, "tenon.store.file", host);
   if (store.start() < 0) {
     std::fprintf(stderr, "%s\n", store.error().c_str());

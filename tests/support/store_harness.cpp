@@ -222,6 +222,7 @@ struct FakeServices {
 
 FakeHost::FakeHost(fs::path store_root)
     : root_(store_root.string()) {
+  set("flush", std::string("async"));  // most tests read a record right after its append
   host_.size = sizeof host_;
   host_.abi_major = TENON_ABI_MAJOR;
   host_.abi_minor = TENON_ABI_MINOR;

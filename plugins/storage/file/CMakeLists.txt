@@ -9,6 +9,7 @@ tenon_library(store_file LAYER 5
     src/write/batch_notes.cpp
     src/log/block_sums.cpp
     src/log/commit_log.cpp
+    src/log/commit_log_buffered.cpp
     src/log/commit_log_raw.cpp
     src/log/commit_log_write.cpp
     src/queue/consume_queue.cpp
@@ -37,6 +38,7 @@ tenon_library(store_file LAYER 5
     src/base/read_ahead.cpp
     src/store_scrub.cpp
     src/store_search.cpp
+    src/log/write_buffer.cpp
 
     src/write/dispatcher_deletions.cpp
     src/write/dispatcher_rebuild.cpp
@@ -66,6 +68,7 @@ tenon_library(store_file LAYER 5
     src/store_origins.cpp
     src/store_replica.cpp
     src/store_retention.cpp
+    src/write/sync_delay.cpp
     src/base/trash.cpp
     src/queue/write_behind.cpp)
 tenon_add_builtin_plugin(tenon.store.file LIB tenon::store_file ENTRY src/entry.cpp ENTRY_SYMBOL tenon_entry_store_file)

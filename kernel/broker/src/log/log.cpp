@@ -133,10 +133,19 @@ Result<> Log::recover() {
 }
 
 void Log::show_end_in(std::shared_ptr<std::uint64_t> witness) {
-  const std::scoped_lock lock(append_mutex_);
+  const std::scoped_lock appending(append_mutex_);
+  const tenon_log_bounds bounds = log_bounds();
+  const std::scoped_lock lock(witness_mutex_);
   witness_ = std::move(witness);
   if (witness_ != nullptr) {
-    *witness_ = log_bounds().frame_end;
+    *witness_ = flushes_synchronously() ? bounds.durable : bounds.frame_end;
+  }
+}
+
+void Log::show_end(std::uint64_t end) noexcept {
+  const std::scoped_lock lock(witness_mutex_);
+  if (witness_ != nullptr) {
+    *witness_ = end;
   }
 }
 
@@ -351,8 +360,8 @@ void Log::store(std::span<tenon_record> records, std::span<tenon_append_result> 
                                                sizeof(tenon_append_result),
                                                nullptr);
   append_since_ms_.store(0, std::memory_order_relaxed);
-  if (witness_ != nullptr) {
-    *witness_ = log_bounds().frame_end;
+  if (!flushes_synchronously()) {
+    show_end(log_bounds().frame_end);
   }
   if (appending.result(status) < 0) {
     for (tenon_append_result& r : results) {
@@ -423,6 +432,9 @@ Result<> Log::flush() {
 void Log::progress(const tenon_progress& p) noexcept {
   if ((p.changed & TENON_CHANGED_DURABLE) == 0) {
     return;
+  }
+  if (flushes_synchronously()) {
+    show_end(p.durable);
   }
   if (replicated_) {
     const host::Call notifying(replication_.meter, "notify");

@@ -66,14 +66,14 @@ class Admission {
 /// How the wait of a put for its watermarks ended.
 enum class PutOutcome : std::uint8_t {
   kOk,
-  kDiskTimeout,     ///< stored, not known to be durable
+  kDiskTimeout,     ///< stored, not known to be durable; it hides the next two
   kReplicaTimeout,  ///< stored, not known to be on a replica
   kNoReplica,       ///< stored; no replica is near enough to be waited for
   kUnknown          ///< not known to be committed: the next leader may or may not have it
 };
-/// Whether the records stay in this broker's log.
+/// Whether the records stay in this broker's log, also through a power cut if flush is synchronous.
 constexpr bool is_kept(PutOutcome outcome) noexcept {
-  return outcome != PutOutcome::kUnknown;
+  return outcome != PutOutcome::kDiskTimeout && outcome != PutOutcome::kUnknown;
 }
 
 /// Who may append.
@@ -112,7 +112,8 @@ class Log final : public LogView, public host::StorageEvents {
   Result<> recover();  ///< may take minutes
   std::int64_t recovered_store_ms() const noexcept { return recovered_.last_store_ms; }
   bool recovered_from_crash() const noexcept { return recovered_.was_abnormal != 0; }
-  /// From now on each append leaves the log's end there before it returns. It may be null.
+  /// From now on it has the end of what clients may have seen, which outlives a killed process: the
+  /// durable position under synchronous flush, else the log's end. It may be null.
   void show_end_in(std::shared_ptr<std::uint64_t> witness);
   void add(ArrivalListener& listener);
   Result<> activate();
@@ -258,6 +259,8 @@ class Log final : public LogView, public host::StorageEvents {
       const DelayLevels& levels,
       std::function<void(std::string_view)> on_fault);
   bool has(std::uint32_t caps) const noexcept { return (replication_->caps & caps) != 0; }
+  bool flushes_synchronously() const noexcept { return (info_.flags & TENON_INFO_SYNC_FLUSH) != 0; }
+  void show_end(std::uint64_t end) noexcept;
   void finish_admitted();
   /// Why nothing can be appended now, or TENON_OK. With the lock.
   tenon_status refusal(Gate needed) const noexcept;
@@ -285,7 +288,8 @@ class Log final : public LogView, public host::StorageEvents {
   bool active_ = false;
 
   std::timed_mutex append_mutex_;
-  std::shared_ptr<std::uint64_t> witness_{};  ///< by append_mutex_
+  std::mutex witness_mutex_;
+  std::shared_ptr<std::uint64_t> witness_{};  ///< by witness_mutex_
   std::condition_variable_any resumed_;
   bool paused_ = false;                                    ///< by append_mutex_
   std::multiset<std::string, std::less<>> held_topics_{};  ///< by append_mutex_

@@ -105,7 +105,7 @@ void Store::deactivate() {
   }
   status_.enter(Phase::kClosing);
   scrubber_.stop();
-  if (dispatcher_.shows_only_synced()) {
+  if (options_.sync_flush) {
     flusher_.sync_log(log_.end());
   }
   dispatcher_.stop();

@@ -47,13 +47,16 @@ class Store {
       TENON_STORAGE_SENDFILE | TENON_STORAGE_COLD | TENON_STORAGE_BITMAP | TENON_STORAGE_RAW |
       TENON_STORAGE_INNER_BATCH | TENON_STORAGE_PACKED_BATCH |
       std::uint32_t{TENON_STORAGE_AT_OFFSET};
-  using Interfaces = plugin::Offers<plugin::Storage>;
+  using Interfaces = plugin::Offers<plugin::Storage, plugin::Findings>;
 
   explicit Store(plugin::Host& host);
   ~Store();
   void activate();
   void deactivate();
   void status(const tenon_sink& out) { stats(&out); }
+  void list_findings(const plugin::FindingSink& out) {
+    flusher_.delay().list_findings(out, status_.is_replica());
+  }
 
   // tenon.storage/1; contracts in tenon/abi/storage.h.
   tenon_status recover(const tenon_recover_opts* o, tenon_recover_result* r, tenon_error* err);

@@ -25,6 +25,9 @@ tenon_status Store::drop_topic(tenon_str topic, std::uint64_t phys, tenon_error*
         TENON_CONFLICT,
         fmt::format("topic {} cannot be deleted at {}: the log ends at {}", name, phys, end));
   }
+  if (const auto written = log_.write_up_to(log_.end()); !written) {  // the records are counted
+    return store::report(err, written.error());
+  }
   const auto recorded = origins_.find(name, kWholeTopic);
   const bool known = recorded && recorded->phys >= phys;
   if (!known) {

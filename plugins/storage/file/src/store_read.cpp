@@ -581,6 +581,9 @@ tenon_status Store::read_log(std::uint64_t phys,
     return plugin::fail(
         err, phys == limit ? TENON_RANGE_END : TENON_RANGE_HIGH, "the position is not written yet");
   }
+  if (const auto written = log_.write_up_to(std::min(limit, phys + max_bytes)); !written) {
+    return store::report(err, written.error());
+  }
   const std::uint8_t* at = nullptr;
   auto pinned = log_.pin_range(phys, 0, at);
   limit = std::min(limit, log_.frame_end());  // a cut may have ended meanwhile

@@ -125,6 +125,9 @@ tenon_status Store::truncate(std::uint64_t phys, std::uint32_t flags, tenon_erro
                     visible == TENON_NO_LIMIT ? log_.min() : std::max(visible, log_.min()),
                     log_.end()));
   }
+  if (const auto written = log_.write_up_to(log_.end()); !written) {
+    return store::report(err, written.error());
+  }
   if (!is_frame_boundary(phys)) {
     return plugin::fail(
         err,
@@ -228,6 +231,9 @@ tenon_status Store::reset(std::uint64_t start, tenon_error* err) {
     if (const auto dropped = integrity_.cut(0); !dropped) {
       return store::report(err, dropped.error());
     }
+    if (const auto written = log_.write_up_to(log_.end()); !written) {
+      return store::report(err, written.error());
+    }
     const auto fence = fence_off(log_, 0);
     if (const auto removed = remove_log_from(0); !removed) {
       return store::report(err, removed.error());
@@ -278,6 +284,9 @@ tenon_status Store::rebuild_counters(tenon_error* err) {
   // The rest of a record will not come any more, and an append must not follow its beginning.
   if (is_active() && log_.frame_end() != log_.end()) {
     return cut_log(log_.frame_end(), true, err);
+  }
+  if (const auto written = log_.write_up_to(log_.end()); !written) {
+    return store::report(err, written.error());
   }
   const DispatchRole::Holder role(dispatcher_.role());
   dispatcher_.rebuild_counters();

@@ -14,7 +14,7 @@ tenon_test(unit_store_file COMPUTES
           store_retention_test.cpp store_scale_test.cpp store_spread_test.cpp
           store_contract_replica_test.cpp store_kernel_test.cpp store_scrub_test.cpp store_write_test.cpp
           store_append_ways_test.cpp store_batch_keys_test.cpp store_manifest_test.cpp store_contract_topics_test.cpp store_deletion_records_test.cpp
-          store_at_offset_test.cpp store_read_race_test.cpp
+          store_at_offset_test.cpp store_read_race_test.cpp store_sync_test.cpp
   ALONE store_at_offset_test.cpp store_contract_replica_test.cpp store_deletion_records_test.cpp store_contract_topics_test.cpp store_golden_test.cpp
   OWN Life Small kFile kId kQueues numbered sized slurp
   LINK tenon_store_harness tenon::plugin_static_store_file tenon::plugin_static_store_memory tenon::store_file

@@ -132,7 +132,7 @@ TEST_SUITE("store_file/ahead") {
       const WatchedDisk disk(plenty ? 1ull << 40 : 32 * kLead);
       const TempFolder folder;
       store_file::CommitLog log;
-      log.configure({.growing = {folder / "commitlog"}}, kLogFileBytes);
+      log.configure({.growing = {folder / "commitlog"}}, kLogFileBytes, false);
       std::thread([&] { log.allocate_ahead(kLead); }).join();
       CHECK(disk.allocated == (plenty ? kLogFileBytes + kLead : kLead));
     }
@@ -152,7 +152,7 @@ TEST_SUITE("store_file/ahead") {
       };
       const TempFolder folder;
       store_file::CommitLog log;
-      log.configure({.growing = {folder / "commitlog"}}, kLogFileBytes);
+      log.configure({.growing = {folder / "commitlog"}}, kLogFileBytes, false);
       while (log.reserve_ahead(4 * kStep + 1, kStep, in_bulk).value()) {
       }
       CHECK(log.reserved() == 4 * kStep + 1);

@@ -135,6 +135,7 @@ class Victim {
         random_(seed),
         host_(root) {
     configure(host_, root, spread);
+    host_.set("flush", std::string(syncs_ ? "sync" : "async"));
   }
   [[noreturn]] void run() {
     auto* store = new StoreInstance(tenon_entry_store_file, "tenon.store.file", host_);
@@ -173,6 +174,10 @@ class Victim {
     }
     const int first = shared_.next - count;
     const auto results = store_->append(batch);
+    if (syncs_ && (one_in(3) || store_->table().flush_now(
+                                    store_->self(), TENON_NO_LIMIT, 10'000, nullptr) != TENON_OK)) {
+      return;  // not acknowledged
+    }
     for (int i = 0; i < count; ++i) {
       const auto& r = results[static_cast<std::size_t>(i)];
       if (r.status != TENON_OK) {
@@ -221,6 +226,7 @@ class Victim {
 
   Shared& shared_;
   std::mt19937 random_;
+  const bool syncs_ = one_in(2);
   FakeHost host_;
   StoreInstance* store_ = nullptr;
 };

@@ -92,6 +92,7 @@ class Life {
       configure(host, folder_->path(), setting_);
       host.set("queue_flush_interval", way == Way::kFlushed ? 50 : 60'000);
       host.set("queue_flush_thorough", 1);
+      host.set("flush", std::string(random_() % 2 == 0 ? "sync" : "async"));
       StoreInstance store(tenon_entry_store_file, "tenon.store.file", host);
       REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
       CAPTURE(host.log_text());
@@ -100,6 +101,7 @@ class Life {
       append(store);
       stopped_ = way == Way::kStopped;
       if (stopped_) {
+        REQUIRE(store.table().flush_now(store.self(), TENON_NO_LIMIT, 10'000, nullptr) == TENON_OK);
         extended_ = extended(store);
         store.stop();
         known_.insert(known_.end(), written_.begin(), written_.end());

@@ -5,11 +5,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
+#include <tuple>
 
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 namespace tenon::store_file {
 
@@ -85,6 +88,36 @@ void MappedFile::expect_reads() noexcept {
   }
 }
 
+std::size_t MappedFile::write(std::uint64_t pos,
+                              std::span<const std::uint8_t> bytes) const noexcept {
+  std::size_t done = 0;
+  while (done < bytes.size()) {
+    const ssize_t put = io().pwrite(
+        fd(), &bytes[done], bytes.size() - done, static_cast<off_t>(pos - base_ + done));
+    if (put > 0) {
+      done += static_cast<std::size_t>(put);
+    } else if (put == 0 || errno != EINTR) {
+      break;
+    }
+  }
+  return done;
+}
+
+bool MappedFile::write_zeros(std::uint64_t pos, std::size_t bytes) const noexcept {
+  static std::array<std::uint8_t, 64u << 10> zeros{};  // a constant would take room in the library
+  for (std::size_t done = 0; done < bytes; done += zeros.size()) {
+    const auto part = std::span(zeros).first(std::min(zeros.size(), bytes - done));
+    if (write(pos + done, part) != part.size()) {
+      return false;
+    }
+  }
+  return true;
+}
+
+void MappedFile::start_writeback(std::uint64_t from, std::uint64_t to) const noexcept {
+  io().start_writeback(fd(), static_cast<off_t>(from - base_), static_cast<off_t>(to - from));
+}
+
 Result<> MappedFile::sync(std::uint64_t from, std::uint64_t to) const {
   const std::uint64_t begin = page_down(std::max(from, base_) - base_);
   const std::uint64_t stop = std::min(to, end()) - base_;
@@ -111,6 +144,10 @@ Result<> MappedFile::reserve(std::uint64_t from, std::uint64_t to) const {
     return space_error("reserve space in " + path_, error);
   }
   return ok();
+}
+
+void MappedFile::await_thaw() const noexcept {
+  std::ignore = ::pwrite(fd(), "", 0, 0);
 }
 
 /// Of the whole pages of [begin, stop) in the file: a write to one byte needs all blocks of its page.

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -52,11 +53,19 @@ class MappedFile {
   void expect_reads() noexcept;
   bool reads_ahead() const noexcept { return !appending_.load(std::memory_order_relaxed); }
 
+  /// By system calls, at a position in the sequence. @return how many; errno says why not all
+  std::size_t write(std::uint64_t pos, std::span<const std::uint8_t> bytes) const noexcept;
+  [[nodiscard]] bool write_zeros(std::uint64_t pos, std::size_t bytes) const noexcept;
+  /// Hands the pages of [from, to) to the disk, and does not wait for it.
+  void start_writeback(std::uint64_t from, std::uint64_t to) const noexcept;
   /// Writes the pages of [from, to) (positions in the sequence) to the disk.
   Result<> sync(std::uint64_t from, std::uint64_t to) const;
   /// Makes the pages of [from, to) writable without a fault; kFull when the disk is full.
   Result<> reserve(std::uint64_t from, std::uint64_t to) const;
-  /// The same by allocating blocks only: no page becomes resident. For random access.
+  /// Returns once the file system is not frozen. Trap: reserve() would wait for that with the lock
+  /// of the address space, and soon every thread of the process behind it.
+  void await_thaw() const noexcept;
+  /// As reserve(), by allocating blocks only: no page becomes resident. For random access.
   Result<> allocate(std::uint64_t from, std::uint64_t to) const;
   /// After a load of [from, to): kIo, with file and offset, for a page that cannot be read.
   Result<> check_loaded(std::uint64_t from, std::uint64_t to) const;

@@ -27,7 +27,10 @@ std::uint64_t free_bytes(const std::string& path) {
 }
 }  // namespace
 
-void CommitLog::configure(const store_format::LogFolders& folders, std::uint64_t file_bytes) {
+void CommitLog::configure(const store_format::LogFolders& folders,
+                          std::uint64_t file_bytes,
+                          bool buffered) {
+  buffered_ = buffered;
   spread_ =
       folders.several() ? std::make_unique<store_format::FolderSpread>(folders.growing) : nullptr;
   files_.configure(folders.growing.front(), file_bytes);
@@ -57,7 +60,8 @@ void CommitLog::set_end(std::uint64_t end) {
     file_->expect_appends();
   }
   reserved_.store(end, std::memory_order_release);
-  allocated_ = written_back_ = 0;
+  allocated_ = written_back_ = zeroed_ = zero_due_ = 0;
+  buffer_.clear();
   pending_sums_.clear();
   synced_frames_ = std::min(synced_frames_, end);
   const std::scoped_lock lock(open_mutex_);
@@ -80,11 +84,11 @@ Result<> CommitLog::reserve_here(std::uint64_t upto) {
   }
   // Trap: a store to a page without a block on a full disk is a SIGBUS (spec: store §2.1).
   const std::uint64_t stop = std::min(std::max(upto, from + kInlineStep), file_->end());
-  if (file_->reserve(from, stop)) {
+  if (reserve(*file_, from, stop)) {
     raise_reserved(stop);
     return ok();
   }
-  TENON_TRY(file_->reserve(from, upto));
+  TENON_TRY(reserve(*file_, from, upto));
   raise_reserved(std::min(page_up(upto - file_->base()) + file_->base(), file_->end()));
   return ok();
 }
@@ -125,7 +129,7 @@ Result<MappedFile*> CommitLog::begin_file(std::uint64_t base, std::size_t bytes)
   if (reserved() >= base + bytes) {
     return file;
   }
-  Result<> got = file->reserve(base, base + bytes);
+  Result<> got = reserve(*file, base, base + bytes);
   for (int round = 0; got.has_error() && round < kMoveRounds; ++round) {
     if (got.error().code != Errc::kFull || spread_ == nullptr ||
         !spread_->mark_full(file->path())) {
@@ -138,7 +142,7 @@ Result<MappedFile*> CommitLog::begin_file(std::uint64_t base, std::size_t bytes)
     }
     reserved_.store(std::min(reserved(), base), std::memory_order_release);
     TENON_TRY(file, files_.ensure(base));
-    got = file->reserve(base, base + bytes);
+    got = reserve(*file, base, base + bytes);
   }
   TENON_TRY(std::move(got));
   return file;
@@ -184,7 +188,8 @@ Result<bool> CommitLog::reserve_ahead(std::uint64_t upto, std::uint64_t step, bo
     static_cast<void>(io().pread(
         pin->fd(), read_ahead_.data(), read_ahead_.size(), static_cast<off_t>(pos - pin->base())));
   }
-  TENON_TRY(pin->reserve(pos, stop));
+  pin->await_thaw();
+  TENON_TRY(reserve(*pin.get(), pos, stop));
   raise_reserved(stop);
   return true;
 }
@@ -224,8 +229,7 @@ bool CommitLog::start_writeback(std::uint64_t upto, std::uint64_t step) {
   }
   const std::uint64_t stop = std::min(from + step, pin->end());
   written_back_ = stop;
-  io().start_writeback(
-      pin->fd(), static_cast<off_t>(from - pin->base()), static_cast<off_t>(stop - from));
+  pin->start_writeback(from, stop);
   return true;
 }
 
@@ -269,7 +273,7 @@ Result<FilePin> CommitLog::pin_range(std::uint64_t phys,
   if ((pin ? pin->end() : phys + 1) > fence_.load()) {
     return Error{Errc::kIo, "the log is being truncated there"};
   }
-  if (!pin || phys + bytes > std::min(pin->end(), end())) {
+  if (!pin || phys + bytes > std::min({pin->end(), end(), buffer_.first()})) {
     return FilePin{};
   }
   at = pin->at(phys);

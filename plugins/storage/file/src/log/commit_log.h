@@ -3,6 +3,7 @@
 
 #include "base/mapped_file.h"
 #include "log/pending_sums.h"
+#include "log/write_buffer.h"
 
 #include "tenon/abi/types.h"
 #include "tenon/base/result.h"
@@ -23,7 +24,8 @@ namespace tenon::store_file {
 /// Threads: "append" functions belong to the append sequence, reads are for any thread.
 class CommitLog {
  public:
-  void configure(const store_format::LogFolders& folders, std::uint64_t file_bytes);
+  /// @param buffered  appends reach their file only with a sync or write_up_to()
+  void configure(const store_format::LogFolders& folders, std::uint64_t file_bytes, bool buffered);
   /// Where new files go; null if there is one folder.
   store_format::FolderSpread* spread() noexcept { return spread_.get(); }
   /// The names of files in all folders reach the disk.
@@ -34,6 +36,11 @@ class CommitLog {
   std::uint64_t min() const noexcept { return min_.load(std::memory_order_acquire); }
   std::uint64_t end() const noexcept { return end_.load(std::memory_order_acquire); }
   std::uint64_t frame_end() const noexcept { return frame_end_.load(std::memory_order_acquire); }
+  /// The files have the frames below this.
+  std::uint64_t written() const noexcept {
+    const std::uint64_t appended = frame_end();  // first: the buffer may get more meanwhile
+    return std::min(appended, buffer_.first());
+  }
   std::uint64_t durable() const noexcept { return durable_.load(std::memory_order_acquire); }
   std::uint64_t reserved() const noexcept { return reserved_.load(std::memory_order_acquire); }
 
@@ -58,12 +65,24 @@ class CommitLog {
   /// @param fill  (out, position) writes all of them, the first length word last; may be called twice
   /// @param buffer  if given, `fill` gets that instead of a buffer of the log's own
   /// @param singles  how many single sends share this append
-  /// @return where readers find them; kFull if the disk has no space, and nothing was moved then
+  /// @return where readers find them once they are written; kFull if the disk has no space, kBusy if
+  /// it has stalled, and nothing was moved then
   template <class Fill>
   Result<std::uint8_t*> append(std::size_t bytes,
                                const Fill& fill,
                                std::uint8_t* buffer = nullptr,
                                std::size_t singles = 1) {
+    if (buffered_) {
+      if (!has_room(bytes) || buffer_.is_full_at(end())) [[unlikely]] {
+        TENON_TRY(make_buffer_room(bytes));
+      }
+      std::uint8_t* at = nullptr;
+      buffer_.add(*file_, end(), bytes, [&](std::span<std::uint8_t> frames) {
+        fill(frames.data(), end());
+        at = commit(frames);
+      });
+      return at;
+    }
     if (takes_write(bytes, singles)) {
       const std::span frames = buffer != nullptr ? std::span(buffer, bytes) : stage(bytes);
       fill(frames.data(), end());
@@ -76,6 +95,10 @@ class CommitLog {
     fill(at, end());
     return commit({at, bytes});
   }
+  /// Somebody will wait for a sync of the next append, which is slowest through the mapping. [append]
+  void expect_sync() noexcept;
+  /// Makes written() reach pos. May wait for the disk.
+  Result<> write_up_to(std::uint64_t pos);
   /// How many bytes append() takes without beginning a segment. [append]
   std::uint64_t room_in_segment() const noexcept {
     return file_ == nullptr ? 0 : file_->end() - std::min(file_->end(), end() + 8);
@@ -103,6 +126,10 @@ class CommitLog {
   /// far as the next file goes. May wait for the disk. A full one is left to who reserves. Thread: as sync_to().
   void allocate_ahead(std::uint64_t bytes);
 
+  /// Writes zeros ahead of a buffered log whose syncs are small. A sync into blocks that were written
+  /// before changes no metadata, so it need not wait for the file system's journal. Thread: as sync_to().
+  void zero_ahead();
+
   /// Hands the next `step` bytes below `upto` to the disk, so that a sync finds little left to do.
   /// Promises nothing. False: less than a step is left. Thread: as sync_to().
   bool start_writeback(std::uint64_t upto, std::uint64_t step);
@@ -126,12 +153,19 @@ class CommitLog {
 
   /// Zeroed, writable room at end(), with space for the filler behind it.
   Result<std::uint8_t*> room(std::size_t bytes) {
-    const std::uint64_t pos = end_.load(std::memory_order_relaxed);
-    if (file_ != nullptr && pos + bytes + 8 <= file_->end() &&
-        pos + bytes <= reserved_.load(std::memory_order_acquire)) [[likely]] {
-      return file_->at(pos);
+    if (has_room(bytes)) [[likely]] {
+      return file_->at(end_.load(std::memory_order_relaxed));
     }
     return room_slow(bytes);
+  }
+  bool has_room(std::size_t bytes) const noexcept {
+    const std::uint64_t pos = end_.load(std::memory_order_relaxed);
+    return file_ != nullptr && pos + bytes + 8 <= file_->end() &&
+           pos + bytes <= reserved_.load(std::memory_order_acquire);
+  }
+  /// A buffered log needs only blocks, and no pages.
+  Result<> reserve(const MappedFile& file, std::uint64_t from, std::uint64_t to) const {
+    return buffered_ ? file.allocate(from, to) : file.reserve(from, to);
   }
   void sum_up(std::uint64_t pos, std::span<const std::uint8_t> bytes) noexcept {
     if (file_bytes() % kBlockBytes == 0) {
@@ -148,12 +182,16 @@ class CommitLog {
     return file_->at(pos);
   }
 
+  // commit_log_buffered.cpp
+  Result<> make_buffer_room(std::size_t bytes);
+
   // commit_log_write.cpp
   bool takes_write(std::size_t bytes, std::size_t singles = 1) noexcept {
     const bool large = bytes >= kWriteFromBytes * std::min(singles, kSinglesCounted);
     return (large || write_credit_ > 0) && weigh_write(bytes, large);
   }
   bool weigh_write(std::size_t bytes, bool large) noexcept;
+  bool can_write(std::size_t bytes) const noexcept;
   std::span<std::uint8_t> stage(std::size_t bytes);
   Result<bool> write_frames(std::span<std::uint8_t> frames);
   /// Writes the parts to end(), and then `length`, if any, to frame_end().
@@ -180,6 +218,11 @@ class CommitLog {
   FileSet files_;
   std::unique_ptr<store_format::FolderSpread> spread_{};
   MappedFile* file_ = nullptr;  ///< file of end(); append sequence
+  bool buffered_ = false;
+  WriteBuffer buffer_{};
+  std::uint64_t zeroed_ = 0;    ///< end of what zero_ahead() has written
+  std::uint64_t zero_due_ = 0;  ///< it has nothing to do while the log ends before this
+  std::uint64_t syncs_of_step_ = 0;
   std::vector<std::uint8_t> stage_{};
   std::vector<tenon_bytes> raw_parts_{};
   PendingSums pending_sums_{};

@@ -100,7 +100,7 @@ Result<> CommitLog::reserve_raw(std::size_t bytes) {
     TENON_TRY(const MappedFile* file, files_.ensure(files_.base_of(pos)));
     const std::uint64_t here = std::min(stop, file->end());
     if (here > reserved()) {
-      TENON_TRY(file->reserve(pos, here));
+      TENON_TRY(reserve(*file, pos, here));
     }
     pos = here;
   }
@@ -125,7 +125,7 @@ Result<bool> CommitLog::write_raw(std::span<const tenon_bytes> pieces,
                                   std::uint64_t open,
                                   const LengthWord& first_length) {
   const std::uint64_t begin = end();
-  if (!takes_write(stop - begin)) {
+  if (!(buffered_ ? can_write(stop - begin) : takes_write(stop - begin))) {
     return false;
   }
   static constexpr LengthWord kNoLength{};
@@ -184,6 +184,8 @@ Result<> CommitLog::map_raw(std::span<const tenon_bytes> pieces,
 }
 
 Result<> CommitLog::append_raw(std::span<const tenon_bytes> pieces) {
+  const WriteBuffer::WriteLock writing = buffer_.lock();
+  TENON_TRY(buffer_.write_out(writing));
   const std::scoped_lock lock(open_mutex_);
   const std::uint64_t begin = end();
   const std::uint64_t first = frame_end();

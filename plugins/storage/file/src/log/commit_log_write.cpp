@@ -14,34 +14,6 @@ constexpr std::size_t kWriteCreditMax = std::size_t{1} << 20;
 /// The two calls for a small append cost as much as mapping this many bytes.
 constexpr std::size_t kSmallWriteCost = std::size_t{4} << 10;
 
-/// @return how many were written
-std::size_t write_at(const MappedFile& file,
-                     std::uint64_t pos,
-                     std::span<const std::uint8_t> bytes) {
-  std::size_t done = 0;
-  while (done < bytes.size()) {
-    const ssize_t put = io().pwrite(
-        file.fd(), &bytes[done], bytes.size() - done, static_cast<off_t>(pos - file.base() + done));
-    if (put > 0) {
-      done += static_cast<std::size_t>(put);
-    } else if (put == 0 || errno != EINTR) {
-      break;
-    }
-  }
-  return done;
-}
-
-bool write_zeros(const MappedFile& file, std::uint64_t pos, std::size_t bytes) {
-  static constexpr std::array<std::uint8_t, kPageBytes> kZeros{};
-  for (std::size_t done = 0; done < bytes; done += kZeros.size()) {
-    const auto part = std::span(kZeros).first(std::min(kZeros.size(), bytes - done));
-    if (write_at(file, pos + done, part) != part.size()) {
-      return false;
-    }
-  }
-  return true;
-}
-
 }  // namespace
 
 /// Small appends among large ones are written too: each would have pages reserved far ahead.
@@ -52,9 +24,15 @@ bool CommitLog::weigh_write(std::size_t bytes, bool large) noexcept {
   if (prevail != writes_prevail()) {
     writes_prevail_.store(prevail, std::memory_order_relaxed);
   }
-  const std::uint64_t stop = end() + bytes;
-  return (large || prevail) && bytes > 0 && bytes <= kStageMaxBytes && stop > reserved() &&
-         file_ != nullptr && stop + 8 <= file_->end();
+  return (large || prevail) && end() + bytes > reserved() && can_write(bytes);
+}
+
+bool CommitLog::can_write(std::size_t bytes) const noexcept {
+  return bytes > 0 && bytes <= kStageMaxBytes && bytes <= room_in_segment();
+}
+
+void CommitLog::expect_sync() noexcept {
+  write_credit_ = kWriteCreditMax;
 }
 
 std::span<std::uint8_t> CommitLog::stage(std::size_t bytes) {
@@ -79,16 +57,16 @@ Result<bool> CommitLog::write_parts(std::span<const tenon_bytes> parts, const Le
   std::size_t bytes = 0;
   std::size_t done = 0;
   for (auto part = parts.begin(); part != parts.end() && done == bytes; ++part) {
-    done += write_at(*file_, end() + done, {part->ptr, part->len});
+    done += file_->write(end() + done, {part->ptr, part->len});
     bytes += part->len;
   }
   const std::size_t of_length =
-      done == bytes && length != nullptr ? write_at(*file_, frame_end(), *length) : 0;
+      done == bytes && length != nullptr ? file_->write(frame_end(), *length) : 0;
   if (done == bytes && (length == nullptr || of_length == length->size())) {
     return true;
   }
   const int error = errno;
-  if (write_zeros(*file_, frame_end(), of_length) && write_zeros(*file_, end(), done)) {
+  if (file_->write_zeros(frame_end(), of_length) && file_->write_zeros(end(), done)) {
     return false;
   }
   has_debris_ = true;

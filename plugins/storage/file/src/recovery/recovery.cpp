@@ -134,7 +134,7 @@ Result<> Recovery::open_files(const Layout& layout) {
   TENON_TRY(const Checkpoint checkpoint, load_checkpoint(options_.root));
   TENON_TRY(store_format::OriginsFile origins, store_format::read_origins(options_.root));
   checkpoint_.update([&](Checkpoint& c) { c = checkpoint; });
-  log_.configure(options_.log_folders, layout.log_file_bytes);
+  log_.configure(options_.log_folders, layout.log_file_bytes, options_.sync_flush);
   integrity_.open(options_.root, checkpoint.checksums);
   is_foreign_ = !checkpoint.checksums && checkpoint.physic_ms != 0;
   queues_.configure(

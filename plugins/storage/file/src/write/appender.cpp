@@ -39,7 +39,8 @@ bool only_makes_room(const tenon_bytes& piece) {
 
 /// A failure of the whole store ends the batch; anything else concerns one record.
 bool is_store_wide(tenon_status s) noexcept {
-  return s == TENON_FULL || s == TENON_IO || s == TENON_CLOSED || s == TENON_NOMEM;
+  return s == TENON_FULL || s == TENON_IO || s == TENON_CLOSED || s == TENON_NOMEM ||
+         s == TENON_BUSY;
 }
 
 tenon_record counting_zeros(tenon_record r, std::string& text) {
@@ -216,6 +217,7 @@ tenon_status Appender::append(const tenon_record* recs,
   if (whole == TENON_OK && log_.frame_end() != log_.end()) [[unlikely]] {
     whole = plugin::fail(err, TENON_CONFLICT, "the log ends in a part of a replicated record");
   }
+  expect_sync_if(n > 0 && (recs->flags & TENON_RECORD_WANT_DURABLE) != 0);
   const QueueTable::Visit visit(queues_);
   append_since_ms_.store(batch.now_ms, std::memory_order_relaxed);
   if (whole == TENON_OK && !options_.sync_flush && !deletes &&
@@ -281,6 +283,14 @@ tenon_status Appender::append(const tenon_record* recs,
   return TENON_OK;
 }
 
+/// A replication that sets a visible limit syncs every record too.
+void Appender::expect_sync_if(bool wants_durable) noexcept {
+  if (wants_durable || options_.sync_flush || dispatcher_.visible_limit() != TENON_NO_LIMIT) {
+    log_.expect_sync();
+    flusher_.delay().expect_sends_to_wait();
+  }
+}
+
 void Appender::finish_append(Batch& batch) {
   appended_records_.fetch_add(batch.records, std::memory_order_relaxed);
   // Under a visible limit mostly nothing can be dispatched yet; who moves it wakes the follower.
@@ -321,6 +331,7 @@ tenon_status Appender::append_raw(std::uint64_t phys,
         TENON_FULL,
         "the disk is fuller than retention allows; make room, or keep messages for less long");
   }
+  expect_sync_if(false);
   log_.set_raw_end(TENON_NO_LIMIT);  // the follower may see the bytes before this call goes on
   const auto copied = log_.append_raw({pieces, n});
   TENON_CHECK(copied || log_.end() == phys, "a failed copy has moved the log's end from {}", phys);

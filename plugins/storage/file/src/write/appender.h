@@ -122,6 +122,7 @@ class Appender {
     batch.dispatched = batch.in_line ? placed.unit.phys + placed.unit.bytes : batch.dispatched;
   }
   tenon_status append_failed(const Error& error, tenon_error* err);
+  void expect_sync_if(bool wants_durable) noexcept;
   void finish_append(Batch& batch);
 
   // appender_batch.cpp

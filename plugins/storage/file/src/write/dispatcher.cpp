@@ -383,7 +383,7 @@ std::uint64_t Dispatcher::pump_file(MappedFile& file, std::uint64_t pos, std::ui
 }
 
 std::uint64_t Dispatcher::dispatch_limit() const noexcept {
-  return std::min(log_.frame_end(),
+  return std::min(log_.written(),
                   (shows_only_synced() ? synced_ : visible_limit_).load(std::memory_order_acquire));
 }
 

@@ -276,7 +276,7 @@ void Dispatcher::rebuild_counters() {
 /// @param only_topic  empty: all
 void Dispatcher::count_undispatched(std::uint64_t from, std::string_view only_topic) {
   std::uint64_t pos = std::max(dispatched_.load(std::memory_order_relaxed), log_.min());
-  const std::uint64_t end = log_.frame_end();
+  const std::uint64_t end = log_.written();
   const auto queue_of_record = [&](std::string_view topic, std::uint32_t id) -> ConsumeQueue* {
     if ((!only_topic.empty() && topic != only_topic) || origins_.hides(topic, id, pos)) {
       return nullptr;

@@ -13,11 +13,11 @@ constexpr std::uint64_t kWritebackStep = 512u * 1024;
 }  // namespace
 
 /// Trap: too many connections leave no descriptor, which must not end the store.
-void Flusher::flush_is_late() {
+void Flusher::flush_is_late(std::string_view cause) {
   if (!flush_late_.exchange(true)) {
     host_.log(LogLevel::kError,
-              "what is written cannot be brought to the disk now, trying again: a file or "
-              "directory cannot be opened or mapped; see ulimit -n and vm.max_map_count");
+              "what is written cannot be brought to the disk now, trying again: {}",
+              cause);
   }
 }
 
@@ -56,7 +56,13 @@ void Flusher::sync_log(std::uint64_t target) {
       return;
     }
     const std::int64_t newest_ms = log_.newest_ms();
-    const auto synced = log_.sync_to(target);
+    // A file system that copies on write can be full although the blocks are allocated.
+    const Result<> written = log_.write_up_to(target);
+    if (!written && written.error().code == Errc::kFull) {
+      flush_is_late(written.error().detail);
+      return;
+    }
+    const auto synced = written ? log_.sync_to(target) : written.error();
     if (!synced) {
       status_.fail(synced.error());
       return;
@@ -81,11 +87,28 @@ void Flusher::sync_log(std::uint64_t target) {
   dispatcher_.publish(TENON_CHANGED_DURABLE);
 }
 
+void Flusher::sync_for_waiters(std::uint64_t now_ns) {
+  const std::uint64_t end = log_.end();
+  delay_.began(now_ns);
+  sync_log(end);
+  const bool more = wanted() > log_.durable();
+  delay_.ended(log_.durable() >= end, more);
+  {
+    const std::scoped_lock lock(sync_mutex_);
+    log_.zero_ahead();
+  }
+  const std::uint64_t synced_ns = host_.mono_ns();
+  if (const std::uint64_t pause_ns = pace_.pause_ns(now_ns, synced_ns, more); pause_ns > 0) {
+    std::this_thread::sleep_for(std::chrono::nanoseconds(pause_ns));
+    pace_.paused(synced_ns, host_.mono_ns());
+  }
+}
+
 void Flusher::flush_log_round(std::uint64_t now_ns) {
   const std::uint64_t end = log_.end();
   const std::uint64_t durable = log_.durable();
   if (wanted_.load(std::memory_order_acquire) > durable) {
-    sync_log(end);
+    sync_for_waiters(now_ns);
     return;
   }
   if (now_ns - log_round_ns_ < static_cast<std::uint64_t>(options_.flush_interval_ms) * kMs) {
@@ -199,6 +222,7 @@ tenon_status Flusher::request_flush(std::uint64_t upto) {
   std::uint64_t seen = wanted_.load(std::memory_order_relaxed);
   while (seen < upto && !wanted_.compare_exchange_weak(seen, upto, std::memory_order_acq_rel)) {
   }
+  pace_.requested(host_.mono_ns());
   waker_.wake();
   return TENON_OK;
 }

@@ -6,10 +6,13 @@
 #include "write/dispatcher.h"
 #include "write/parts.h"
 #include "write/queue_keeper.h"
+#include "write/sync_delay.h"
+#include "write/sync_pace.h"
 
 #include <atomic>
 #include <cstdint>
 #include <optional>
+#include <string_view>
 #include <thread>
 #include <vector>
 
@@ -54,6 +57,7 @@ class Flusher {
 
   /// Somebody waits for this durable position.
   std::uint64_t wanted() const noexcept { return wanted_.load(); }
+  SyncDelay& delay() noexcept { return delay_; }
   /// Whether entries stay in memory because the disk does not take them.
   bool cannot_write_queues() const noexcept { return queue_error_.load(std::memory_order_relaxed); }
   /// Has so many bytes of blocks allocated ahead of the log.
@@ -67,6 +71,9 @@ class Flusher {
   }
 
  private:
+  static constexpr std::string_view kCannotOpen =
+      "a file or directory cannot be opened or mapped; see ulimit -n and vm.max_map_count";
+
   /// A manifest without its checksums, and what they are to cover for each of its queues.
   struct ManifestDraft {
     struct Source {
@@ -84,7 +91,8 @@ class Flusher {
   void flush_queues_round(std::uint64_t now_ns);
   void allocate_ahead() TENON_EXCLUDES(sync_mutex_);
   void write_back(std::uint64_t upto) TENON_EXCLUDES(sync_mutex_);
-  void flush_is_late();
+  void sync_for_waiters(std::uint64_t now_ns) TENON_EXCLUDES(sync_mutex_, dispatch_role);
+  void flush_is_late(std::string_view cause = kCannotOpen);
 
   // flusher_queues.cpp
   void run_queues();
@@ -112,6 +120,8 @@ class Flusher {
   Indexer& indexer_;
   Dispatcher& dispatcher_;
 
+  SyncDelay delay_{host_};
+  SyncPace pace_{};
   Mutex sync_mutex_{};
   std::atomic<std::uint64_t> wanted_{0};
   std::atomic<std::uint64_t> allocated_ahead_{0};
