@@ -28,6 +28,7 @@ PAGE = mmap.PAGESIZE
 MKFS = {"ext4": ["-b", "4096", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0"], "xfs": []}
 CLONE_NEWNS = 0x20000
 FS_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
+FIFREEZE, FITHAW = 0xC0045877, 0xC0045878
 FS_IOC_FIEMAP, FIEMAP_FLAG_SYNC = 0xC020660B, 1
 WRITE_AND_WAIT = 7  # sync_file_range
 PUNCH_HOLE = 3  # fallocate
@@ -149,6 +150,17 @@ class Disk:
             self._assert_own(fd)  # of the very descriptor: this call would stop the machine's own file system as well
             fcntl.ioctl(fd, FS_IOC_SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
         self.remount()
+
+    @contextlib.contextmanager
+    def frozen(self):
+        """As by fsfreeze, for a snapshot."""
+        with opened(self.folder) as fd:
+            self._assert_own(fd)
+            fcntl.ioctl(fd, FIFREEZE, 0)
+            try:
+                yield
+            finally:
+                fcntl.ioctl(fd, FITHAW, 0)
 
     def remount(self):
         """Writes the dirty pages, and forgets the page cache."""

@@ -133,7 +133,7 @@ class BrokerImpl final : public Broker {
   /// As the wall clock would be if nobody had set it since the start.
   std::int64_t sample_ms() const { return stats_.start_ms() + steady_ms(clock_) - started_ms_; }
   template <class Fn>
-  void every_on_worker(milliseconds period, Fn fn);
+  void every_on_worker(milliseconds period, Fn fn, Workers::Lane lane = Workers::Lane::kUpkeep);
 
   BrokerConfig config_;
   host::PluginRegistry& registry_;
@@ -477,19 +477,23 @@ Result<> BrokerImpl::build_services() {
 }
 
 template <class Fn>
-void BrokerImpl::every_on_worker(milliseconds period, Fn fn) {
-  pool_->at(0).every(period, [this, fn] {
-    // A full lane skips a round.
-    (void)workers_->post(Workers::Lane::kAdmin, fn);
+void BrokerImpl::every_on_worker(milliseconds period, Fn fn, Workers::Lane lane) {
+  pool_->at(0).every(period, [this, fn, lane, rounds = std::make_shared<char>()] {
+    // A round is skipped while the last one holds its copy of `rounds`, or the lane is full.
+    if (rounds.use_count() == 1) {
+      (void)workers_->post(lane, [fn, rounds] { fn(); });
+    }
   });
 }
 
 void BrokerImpl::start_timers() {
   every_on_worker(milliseconds(config_.flush_delay_offset_ms), [this] { features_->persist(); });
   every_on_worker(milliseconds(config_.flush_consumer_offset_ms), [this] { persist_tables(); });
-  every_on_worker(milliseconds(std::clamp<std::int64_t>(
-                      config_.channel_expired_ms / kExpireScansPerLife, 1, kExpireScanMaxMs)),
-                  [this] { expire_clients(); });
+  every_on_worker(
+      milliseconds(std::clamp<std::int64_t>(
+          config_.channel_expired_ms / kExpireScansPerLife, 1, kExpireScanMaxMs)),
+      [this] { expire_clients(); },
+      Workers::Lane::kAdmin);
   every_on_worker(milliseconds(config_.retention.round_ms), [this] {
     others_->find_absent_consumers();
     Holds holds{.find = [this] { return features_->lowest_hold(); }};
@@ -502,7 +506,10 @@ void BrokerImpl::start_timers() {
   every_on_worker(kDeletionsPeriod, [this] { role_->deletions().tend(); });
   every_on_worker(kSamplePeriod, [this] { trusted_time_->persist(); });
   pool_->at(0).every(kSamplePeriod, [this] { sample(); });
-  every_on_worker(kItemsPeriod, [this] { stats_.sample_items(sample_ms(), config_.cluster); });
+  every_on_worker(
+      kItemsPeriod,
+      [this] { stats_.sample_items(sample_ms(), config_.cluster); },
+      Workers::Lane::kAdmin);
   pool_->at(0).every(kSlowReadScan, [this] {
     log_->loads().expire();
     workers_->relieve(host::StorageChain::reading_workers());
@@ -536,7 +543,7 @@ void BrokerImpl::start_findings() {
   }
   findings_.add([this](std::vector<Finding>& out) { host::add_plugin_findings(registry_, out); });
   findings_.round();
-  every_on_worker(kSamplePeriod, [this] { findings_.round(); });
+  every_on_worker(kSamplePeriod, [this] { findings_.round(); }, Workers::Lane::kAdmin);
 }
 
 void BrokerImpl::sample() {
@@ -580,7 +587,7 @@ void BrokerImpl::persist_soon() {
     persist_pending_.store(false);
     log_unwritten({topics_.persist(), groups_.persist(), offsets_.sync()});
   };
-  if (!persist_pending_.exchange(true) && !workers_->post(Workers::Lane::kAdmin, persist)) {
+  if (!persist_pending_.exchange(true) && !workers_->post(Workers::Lane::kUpkeep, persist)) {
     persist_pending_.store(false);
   }
 }

@@ -54,7 +54,8 @@ Workers::Workers(const BrokerConfig& config)
              lane_pool(config, "query", config.query_queue_max),
              lane_pool(config, "admin", config.admin_queue_max),
              lane_pool(config, "transaction", config.transaction_queue_max),
-             lane_pool(config, "lookup", config.query_queue_max)},
+             lane_pool(config, "lookup", config.query_queue_max),
+             lane_pool(config, "upkeep", config.admin_queue_max)},
       threads_(config.worker_threads),
       pull_limit_ns_(ns(config.wait_in_pull_queue_ms)),
       transaction_limit_ns_(ns(config.wait_in_transaction_queue_ms)) {}
@@ -90,6 +91,7 @@ void Workers::stop() {
   pool(Lane::kQuery).stop();
   pool(Lane::kLookup).stop();
   pool(Lane::kAdmin).stop();
+  pool(Lane::kUpkeep).stop();
   pool(Lane::kTransaction).stop();
 }
 

@@ -16,7 +16,8 @@ namespace tenon::broker {
 /// Thread: any.
 class Workers {
  public:
-  enum class Lane : std::uint8_t { kPull, kQuery, kAdmin, kTransaction, kLookup };
+  /// kUpkeep has what the broker writes to its disk by itself, which may be slow or frozen.
+  enum class Lane : std::uint8_t { kPull, kQuery, kAdmin, kTransaction, kLookup, kUpkeep };
 
   explicit Workers(const BrokerConfig& config);
   /// @return false if the lane is full or the pool stopped: the task will not run. What a task
@@ -35,7 +36,7 @@ class Workers {
  private:
   WorkerPool& pool(Lane lane) const { return pools_.at(static_cast<std::size_t>(lane)); }
 
-  mutable std::array<WorkerPool, 5> pools_;  ///< They are in the order of Lane.
+  mutable std::array<WorkerPool, 6> pools_;  ///< They are in the order of Lane.
   std::size_t threads_;
   std::uint64_t pull_limit_ns_;
   std::uint64_t transaction_limit_ns_;
