@@ -343,8 +343,6 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
             Log::create(config_, registry_, slots.storage, clock_, levels_, hooks_.on_fault, bits));
   trusted_time_.emplace(clock_, *log_, config_.store_root);
   TENON_TRY(log_->wrap(registry_, slots.storage_wrappers));
-  // A storage that flushes synchronously is waited for, whoever asked for it.
-  config_.sync_flush = config_.sync_flush || (log_->info().flags & TENON_INFO_SYNC_FLUSH) != 0;
   if (log_->info().lmq_max > 0) {
     offsets_.keep_light_file();
   }
@@ -454,6 +452,9 @@ Result<> BrokerImpl::build_services() {
                              consumers_, producers_,    locks_,        *pulls_,   holds_,
                              *workers_,  stats_,        *features_,    *calls_,   live_,
                              *role_,     hooks_.reload, interceptors_, &registry_});
+  live_.add("flushDiskType",
+            [this] { return log_->waits_for_disk() ? "SYNC_FLUSH" : "ASYNC_FLUSH"; },
+            {});
   live_.add("aclEnable", [this] { return interceptors_.controls_access() ? "true" : "false"; }, {});
   announced_.add_to(live_, advertised_, [this] { return role_->is_alone(); });
   if (advertised_.outside_store_host.port != 0) {

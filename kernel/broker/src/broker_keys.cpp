@@ -203,8 +203,7 @@ void describe_send(config::Visitor& v, BrokerConfig& c) {
       "sync_flush",
       &c.sync_flush,
       {.doc = "Sends wait for the disk even if the storage does not ask for that, as it does with "
-              "flush = \"sync\".",
-       .per_node = true});
+              "flush = \"sync\"."});
   v.live("sync_flush_timeout_ms",
          &c.sync_flush_timeout_ms,
          {.doc = "How long a send waits for the disk.",

@@ -5,8 +5,8 @@ import sys
 import tomllib
 from pathlib import Path
 
-from tests.harness import case, cluster, main, merged, tool, wait_for
-from tests.harness.findings import wait_ended, wait_found
+from tests.harness import case, cluster, main, merged, remoting, tool, wait_for
+from tests.harness.findings import findings, wait_ended, wait_found
 from tests.harness.pair import Pair, succeeds
 from tests.harness.raft_group import Group
 from tests.harness.web import Web
@@ -69,15 +69,24 @@ def shipped(ctx):
 
 @case("settings/default-flush")
 def default_flush(ctx):
-    """Sends wait for the disk also after a change of roles, and that raises no finding."""
-    pair = Pair(ctx, "sync").join()
+    """Sends wait for the disk on a node that says so and on one that says nothing, which is no finding. Release 1.5.0
+    compares send.sync_flush, so each states there what that release would."""
+    pair = Pair(ctx, "sync")
+    pair.slave.config = merged(pair.slave.config, {"storage": {"options": {"flush": "sync"}}})
+    pair.join()
+    wait_for("the written mode", lambda: pair.slave.status()["shared_settings"]["send.sync_flush"] == "true")
     succeeds(pair.master.tool("demote"))
     succeeds(pair.slave.tool("promote"))
     pair.swap()
     pair.settle().fill(4)
     log = pair.master.status()["log"]
     assert log["durable"] == log["end"]
-    assert pair.master.status()["shared_settings"] == pair.slave.status()["shared_settings"]
+    written, silent = (node.status()["shared_settings"] for node in (pair.master, pair.slave))
+    assert silent == {**written, "send.sync_flush": "false"} and silent["flush"] == "sync"
+    pair.master.call(remoting.UPDATE_CONFIG, body=b"fileReservedTime=48")
+    wait_found(pair.slave, "retention_differs")
+    assert set(findings(pair.slave)) == {"retention_differs"}
+    pair.master.call(remoting.UPDATE_CONFIG, body=b"fileReservedTime=87600")
     wait_for(
         "a strict check",
         lambda: tool("--namesrv", pair.namesrv.address, "cluster", "status", "--strict").returncode == 0,

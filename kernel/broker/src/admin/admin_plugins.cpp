@@ -49,7 +49,7 @@ void write_broker_settings(proto::JsonWriter& w, const PluginDeps& s) {
   constexpr std::array kTlsModes{"disabled", "permissive", "enforcing"};
   BrokerConfig config = s.config;
   config.retention.delete_when = s.retention.hours();
-  w.member("flush", config.sync_flush || s.log.commits() ? "sync" : "async");
+  w.member("flush", s.log.waits_for_disk() || s.log.commits() ? "sync" : "async");
   w.member("tls", kTlsModes.at(static_cast<std::size_t>(config.tls.mode)));
   write_settings(w.key("settings"), std::move(config));
 }

@@ -225,8 +225,6 @@ void LiveConfig::add_fixed_keys() {
   add_fixed("useTLS", [&c] { return c.peer.tls ? "true" : "false"; });
   add_unsupported("filterServerNums", "0", "filter servers");
   add_fixed("brokerIP2", [&c] { return c.broker_ip2.empty() ? c.broker_ip1 : c.broker_ip2; });
-  add_fixed("flushDiskType",
-            [&c] { return std::string(c.sync_flush ? "SYNC_FLUSH" : "ASYNC_FLUSH"); });
   add_fixed("pullThreadPoolQueueCapacity", [&c] { return std::to_string(c.pull_queue_max); });
 }
 

@@ -150,9 +150,11 @@ class Log final : public LogView, public host::StorageEvents {
   Tenure tenure() const noexcept {
     return tenure_.load(std::memory_order_acquire);
   }  ///< sample it before the append
+  /// Whether the storage or the configuration asks for that.
+  bool waits_for_disk() const noexcept { return config_.sync_flush || flushes_synchronously(); }
   /// Whether a put has anything to wait for; if not, the two functions below end at once.
   bool puts_wait() const noexcept {
-    return config_.sync_flush || has(TENON_REPLICATION_WAITS | TENON_REPLICATION_COMMITS);
+    return waits_for_disk() || has(TENON_REPLICATION_WAITS | TENON_REPLICATION_COMMITS);
   }
   /// Whether records are visible, and safe from being cut, only once a majority has them.
   bool commits() const noexcept { return has(TENON_REPLICATION_COMMITS); }

@@ -207,7 +207,7 @@ void Log::when_settled(std::uint64_t end,
   auto then_disk =
       [this, end, disk_deadline, finish = std::move(finish)](PutOutcome so_far) mutable {
         // The response to a duplicate names an old position, and no flush may follow.
-        if (!config_.sync_flush || log_bounds().durable >= end) {
+        if (!waits_for_disk() || log_bounds().durable >= end) {
           finish(so_far);
           return;
         }
@@ -215,7 +215,7 @@ void Log::when_settled(std::uint64_t end,
           finish(durable ? so_far : PutOutcome::kDiskTimeout);
         });
       };
-  if (config_.sync_flush) {
+  if (waits_for_disk()) {
     request_flush(end);
   }
   if (!has(TENON_REPLICATION_WAITS)) {

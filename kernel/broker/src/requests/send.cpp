@@ -307,7 +307,7 @@ void SendProcessor::push(IoState& io,
   }
   s_.log.prepare_append(record.queue);
   io.batch.records.push_back(record);
-  if (s_.config.sync_flush) {
+  if (s_.log.waits_for_disk()) {
     io.batch.records.back().flags |= TENON_RECORD_WANT_DURABLE;
   }
 }

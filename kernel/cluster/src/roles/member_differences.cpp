@@ -51,6 +51,9 @@ void compare_settings(const SharedSettings& own, const Member& member, std::vect
                    kDifferenceGrace});
   }
   for (const auto& [name, value] : own.values()) {
+    if (name == "send.sync_flush") {
+      continue;  // "flush" is its effect
+    }
     if (const auto other = theirs.find(name); other != theirs.end() && other->second != value) {
       out.push_back({Severity::kWarning,
                      std::string(difference_in(name).finding),

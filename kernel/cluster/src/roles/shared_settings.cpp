@@ -111,6 +111,12 @@ void add_shared_options(const host::Instance& instance, ValueSets& out) {
   }
 }
 
+bool names_sync_flush(const ConfigNode& options) {
+  const ConfigNode* const flush = options.find("flush");
+  const auto* const mode = flush != nullptr ? std::get_if<std::string>(&flush->value) : nullptr;
+  return mode != nullptr && *mode == "sync";
+}
+
 }  // namespace
 
 void SharedSettings::review_plugins() {
@@ -120,9 +126,12 @@ void SharedSettings::review_plugins() {
        {"storage", "storage_wrapper", "filter", "txn_check", "interceptor", "allocator"}) {
     all.try_emplace(slot);
   }
-  registry_->visit_active([&all](const host::PluginInfo& plugin, host::Instance& instance) {
+  registry_->visit_active([this, &all](const host::PluginInfo& plugin, host::Instance& instance) {
     if (const auto slot = all.find(instance.name()); slot != all.end()) {
       slot->second.insert(plugin.id);
+    }
+    if (instance.name() == "storage") {
+      names_sync_flush_ = names_sync_flush(host::options_in_force(instance));
     }
     add_shared_options(instance, all);
   });
@@ -135,9 +144,12 @@ void SharedSettings::review_plugins() {
 
 SharedSettings::Values SharedSettings::values() const {
   BrokerConfig config = node_.deps().config;
+  const Log& log = node_.deps().log;
+  // Release 1.5.0 compares this key, and states true for a written flush = "sync" too.
+  config.sync_flush = config.sync_flush || names_sync_flush_.load();
   Values all{{"release", TENON_VERSION},
              {"replication.plugin", node_.replication().id()},
-             {"flush", config.sync_flush || node_.deps().log.commits() ? "sync" : "async"},
+             {"flush", log.waits_for_disk() || log.commits() ? "sync" : "async"},
              {"features", node_.deps().features.ids()},
              {"tls.mode", tls::settings_of(config.tls).at("tls.mode")},
              {"tls.client_ca", config.tls.client_ca.empty() ? "unset" : "set"},

@@ -6,6 +6,7 @@
 
 #include "tenon/host/plugin_registry.h"
 
+#include <atomic>
 #include <map>
 #include <mutex>
 #include <string>
@@ -29,6 +30,7 @@ class SharedSettings {
  private:
   const Mastership& node_;
   host::PluginRegistry* registry_ = nullptr;
+  std::atomic<bool> names_sync_flush_{false};  ///< in the storage's options
   mutable std::mutex mutex_;
   Values of_plugins_{};
 };
