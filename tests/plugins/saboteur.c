@@ -224,6 +224,9 @@ static const void* get_interface(void* self, const char* iid) {
   if (!theirs || is("interface-missing")) {
     return NULL;
   }
+  if (strcmp(iid, TENON_FINDINGS_IID) == 0) { /* there is room for one table */
+    return theirs;
+  }
   tenon_adopt(&real, sizeof real, theirs);
   table = real;
   if (strcmp(iid, TENON_FEATURE_IID) == 0) {
