@@ -166,9 +166,10 @@ foreach(program IN LISTS scale_programs)
   tenon_cluster_test(scale.${program} JOBS 2 NEEDS ${all})
 endforeach()
 
-foreach(program damage disk_space every_file failed_writes other_plugin power_cuts recovery store_chain)
+foreach(program confirmations damage disk_space every_file failed_writes other_plugin power_cuts recovery store_chain)
   tenon_cluster_test(storage.${program} JOBS 3 NEEDS ${raft})
 endforeach()
+tenon_cluster_test(storage.slow_disk JOBS 3 NEEDS ${raft} ${http})
 tenon_cluster_test(storage.slow_reads JOBS 2 NEEDS ${http})
 
 tenon_start_first(cluster_main_jobs cluster_raft cluster_classic cluster_grpc cluster_groups_doubtful cluster_storage_every_file
