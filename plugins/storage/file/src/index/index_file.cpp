@@ -7,11 +7,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 
 namespace tenon::store_file {
 
 namespace {
 constexpr std::uint64_t kAllocateStep = 1u << 20;
+constexpr std::uint64_t kSyncStep = 256u << 10;
 }  // namespace
 
 Result<> IndexFile::open() {
@@ -79,6 +81,18 @@ Result<> IndexFile::return_to(const IndexMark& mark) {
   header_ = mark.header;
   checksum_.reset();
   return ok();
+}
+
+/// Trap: keys dirty all slots, and a sync of the log would wait behind their 20 MB. So they go in
+/// steps, unless the disk is too slow for so many.
+Result<> IndexFile::sync() const {
+  const auto hurry_at = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+  std::uint64_t from = 0;
+  for (; from + kSyncStep <= shape_.item_at(0) && std::chrono::steady_clock::now() < hurry_at;
+       from += kSyncStep) {
+    TENON_TRY(file_.sync(from, from + kSyncStep));
+  }
+  return file_.sync(from, file_.bytes());
 }
 
 bool IndexFile::cut(std::uint64_t phys) {

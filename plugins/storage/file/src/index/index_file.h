@@ -67,7 +67,7 @@ class IndexFile {
     return index_crc_at(file_, shape_, next_item);
   }
   Result<> return_to(const IndexMark& mark);
-  Result<> sync() const { return file_.sync(0, file_.bytes()); }
+  Result<> sync() const;
   /// Gives back the pages of the items that are not written any more.
   void forget_items() const noexcept;
   IndexItem load_item(std::uint32_t item) const noexcept {
