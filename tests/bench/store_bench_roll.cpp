@@ -215,7 +215,7 @@ int run_roll(const RollOptions& options) {
   std::sort(blocked_ms.begin(), blocked_ms.end());
   std::sort(wall_ms.begin(), wall_ms.end());
   std::printf(
-      "rolls=%.0f file_mib=%zu body=%zu batch=%zu mb_per_s=%.0f appends=%zu "
+      "syncs=no rolls=%.0f file_mib=%zu body=%zu batch=%zu mb_per_s=%.0f appends=%zu "
       "p99_ms=%.3f p99.9_ms=%.3f p99.99_ms=%.3f longest_ms=%.2f longest_wall_ms=%.2f "
       "over_5ms=%td\n",
       static_cast<double>(store.log().end) / static_cast<double>(options.file_bytes),

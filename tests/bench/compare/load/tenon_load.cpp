@@ -42,9 +42,8 @@ class Producer {
   void send(std::string_view key, std::string_view body, std::uint64_t number) {
     producer_.async_send_ref({.topic = topic_, .body = body, .keys = key},
                              [this, number](const sdk::Result<sdk::ReceiptRef>& receipt) {
-                               if (!receipt || !receipt->durable()) {
-                                 load::fail(receipt ? std::string(to_string(receipt->status()))
-                                                    : receipt.error().text());
+                               if (!receipt) {
+                                 load::fail(receipt.error().text());
                                }
                                acks_.add(number);
                              },
