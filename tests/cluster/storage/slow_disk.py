@@ -4,14 +4,17 @@ import contextlib
 import functools
 import sys
 import threading
+import time
 from pathlib import Path
 
 from tests.harness import Broker, NameServer, case, disk_image, done, main, remoting, tool, wait_for
 from tests.harness.findings import ever_found, wait_found, wait_sound
-from tests.harness.pair import FLUSH_DISK_TIMEOUT, OK, fails, inject_faults
+from tests.harness.pair import FLUSH_DISK_TIMEOUT, OK, TOPIC, Pair, fails, inject_faults
+from tests.harness.raft_group import CALM, Group
 from tests.harness.web import Web
 
 BODY = b"x" * 4000
+RIVAL_GRACE = 12  # seconds; a second master would be reported by then
 # Everything that the broker writes by itself comes due during a case.
 BUSY = {
     "send": {"flush_delay_offset_ms": 100},
@@ -129,6 +132,37 @@ def frozen(ctx, kind):
     disk.cut()
     with broker.start().client() as c:
         assert set(senders.confirmed) <= {record.props.get("KEYS") for record in c.read_queue("T", 0)}
+
+
+@case("frozen/replica")
+def frozen_replica(ctx):
+    pair = Pair(ctx, "sync")
+    disk = disk_image.Disk(ctx).holds(pair.slave)
+    pair.join().fill(3)
+    with disk.frozen(), pair.master.client() as c:
+        c.start(remoting.SEND, c.send_header(TOPIC, 0), BODY)
+        assert wait_found(pair.slave, "disk_slow")["severity"] == "warning"
+    pair.settle().fill(3)
+
+
+@case("frozen/raft-leader")
+def frozen_leader(ctx):
+    """It goes on calling itself the master, but commits nothing."""
+    group = Group(ctx, **CALM)
+    old, disk = group[1], disk_image.Disk(ctx).holds(group[1])
+    group.form().transfer(1)
+    group.fill(3)
+    with disk.frozen(), old.client() as c:
+        c.start(remoting.SEND, c.send_header(TOPIC, 0), BODY)
+        group.absent.add(1)
+        group.fill(3)
+        wait_found(old, "disk_slow")
+        wait_found(old, "not_registered")
+        time.sleep(RIVAL_GRACE)
+    group.absent.clear()
+    group.fill(3)
+    group.verify()
+    assert not any("two_masters" in ever_found(node) for node in group.nodes.values())
 
 
 for kind in disk_image.KINDS:

@@ -55,7 +55,7 @@ class Store {
   void deactivate();
   void status(const tenon_sink& out) { stats(&out); }
   void list_findings(const plugin::FindingSink& out) {
-    flusher_.delay().list_findings(out, status_.is_replica());
+    flusher_.delay().list_findings(out, appender_.busy_ms(), status_.is_replica());
   }
 
   // tenon.storage/1; contracts in tenon/abi/storage.h.

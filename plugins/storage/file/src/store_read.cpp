@@ -610,8 +610,7 @@ tenon_status Store::read_log(std::uint64_t phys,
 
 std::uint32_t Store::health() const noexcept {
   std::uint32_t bits = 0;
-  const std::int64_t held = appender_.busy_ms();
-  if (held > 1000 && held < 10'000'000) {
+  if (appender_.busy_ms() > 1000) {
     bits |= TENON_HEALTH_PAGE_CACHE_BUSY;
   }
   if (status_.failure() != TENON_OK || dispatcher_.has_error()) {

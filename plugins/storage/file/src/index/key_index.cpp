@@ -58,6 +58,7 @@ Result<bool> KeyIndex::load(std::string folder,
   folder_ = std::move(folder);
   shape_ = shape;
   files_.clear();
+  count_ = files_.size();
   bool resumed = false;
   for (const std::string& name : names) {
     auto file = std::make_unique<IndexFile>(folder_ + "/" + name, shape_);
@@ -77,6 +78,7 @@ Result<bool> KeyIndex::load(std::string folder,
     resumed = !whole && mark && resume(*file, *mark);
     if (whole || resumed) {
       files_.push_back(std::move(file));
+      count_ = files_.size();
     }
     if (!whole) {
       break;
@@ -147,6 +149,7 @@ Result<> KeyIndex::add_file(Files& completed) {
     completed.push_back(files_.back());
   }
   files_.push_back(std::move(file));
+  count_ = files_.size();
   return ok();
 }
 
@@ -268,6 +271,7 @@ bool KeyIndex::cut(std::uint64_t phys) {
     }
     static_cast<void>(io().unlink(files_.back()->path().c_str()));
     files_.pop_back();
+    count_ = files_.size();
     changed = true;
   }
   return changed;
@@ -280,6 +284,7 @@ std::uint32_t KeyIndex::remove_expired(std::uint64_t log_min) {
     static_cast<void>(io().unlink(files_.front()->path().c_str()));
     gone.push_back(std::move(files_.front()));
     files_.erase(files_.begin());
+    count_ = files_.size();
   }
   return static_cast<std::uint32_t>(gone.size());
 }
@@ -292,6 +297,7 @@ void KeyIndex::clear(bool delete_files) {
     }
   }
   files_.clear();
+  count_ = files_.size();
   links_ = {};
 }
 
@@ -309,16 +315,6 @@ void KeyIndex::forget_pages() const {
   for (const auto& file : files_) {
     file->forget_items();
   }
-}
-
-std::uint64_t KeyIndex::mapped_bytes() const {
-  const std::scoped_lock lock(mutex_);
-  return files_.size() * shape_.file_bytes();
-}
-
-std::size_t KeyIndex::count() const {
-  const std::scoped_lock lock(mutex_);
-  return files_.size();
 }
 
 }  // namespace tenon::store_file

@@ -9,6 +9,7 @@
 #include "tenon/store/indexed_properties.h"
 #include "tenon/store_format/manifest.h"
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -110,8 +111,9 @@ class KeyIndex {
   /// Brings the newest file to the disk, and the names of all.
   Result<> sync() const;
   void forget_pages() const;
-  std::size_t count() const;
-  std::uint64_t mapped_bytes() const;
+  /// These two take no lock, since insert() holds it while a frozen disk holds up a page fault.
+  std::size_t count() const noexcept { return count_.load(); }
+  std::uint64_t mapped_bytes() const noexcept { return count() * shape_.file_bytes(); }
 
   /// The path of the file that should have the keys of an indexed record, if it has not.
   std::optional<std::string> file_that_lacks(const proto::MessageView& record);
@@ -150,6 +152,7 @@ class KeyIndex {
   std::string folder_{};
   IndexShape shape_{};
   Files files_{};
+  std::atomic<std::size_t> count_{0};  ///< of files_
   std::uint32_t checked_item_ = 0;
   Links links_{};
 };

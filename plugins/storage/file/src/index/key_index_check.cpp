@@ -124,6 +124,7 @@ void KeyIndex::remove_from(const std::string& path) {
     static_cast<void>(io().unlink(files_.back()->path().c_str()));
     gone.push_back(std::move(files_.back()));
     files_.pop_back();
+    count_ = files_.size();
   }
   links_ = {};
 }

@@ -333,7 +333,9 @@ tenon_status Appender::append_raw(std::uint64_t phys,
   }
   expect_sync_if(false);
   log_.set_raw_end(TENON_NO_LIMIT);  // the follower may see the bytes before this call goes on
+  append_since_ms_.store(host_.wall_ms(), std::memory_order_relaxed);
   const auto copied = log_.append_raw({pieces, n});
+  append_since_ms_.store(0, std::memory_order_relaxed);
   TENON_CHECK(copied || log_.end() == phys, "a failed copy has moved the log's end from {}", phys);
   log_.set_raw_end(log_.end());
   append_full_.store(!copied && copied.error().code == Errc::kFull, std::memory_order_relaxed);

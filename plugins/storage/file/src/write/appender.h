@@ -61,7 +61,8 @@ class Appender {
   /// For how long the append that is running has done so; 0 if none is.
   std::int64_t busy_ms() const noexcept {
     const std::int64_t since = append_since_ms_.load(std::memory_order_relaxed);
-    return since == 0 ? 0 : host_.wall_ms() - since;
+    const std::int64_t held = since == 0 ? 0 : host_.wall_ms() - since;
+    return held > 0 && held < 10'000'000 ? held : 0;  // else the clock was set
   }
   std::uint64_t appended_records() const noexcept {
     return appended_records_.load(std::memory_order_relaxed);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 
 namespace tenon::store_file {
@@ -14,8 +15,8 @@ constexpr std::uint64_t kReportedForNs = 30'000'000'000;
 
 std::string describe_wait(std::uint64_t wait_ns) {
   return fmt::format(
-      "the disk is slow or frozen: messages have waited up to {:.1f} s for a sync of the commit "
-      "log, and clients give up after {} s",
+      "the disk is slow or frozen: messages have waited up to {:.1f} s for it, and clients give up "
+      "after {} s",
       static_cast<double>(wait_ns) / 1e9,
       kClientsWaitNs / 1'000'000'000);
 }
@@ -30,26 +31,34 @@ void SyncDelay::began(std::uint64_t now_ns) noexcept {
 
 /// A message that comes just after one sync has begun waits for that one and for the next.
 void SyncDelay::ended(bool served, bool more) {
-  note_wait(host_.mono_ns());
+  const std::uint64_t now_ns = host_.mono_ns();
+  note_wait(sync_wait_ns(now_ns), now_ns);
   if (served || !more) {
     waiting_since_ns_.store(more ? began_ns_ : 0, std::memory_order_relaxed);
   }
 }
 
-void SyncDelay::note_wait(std::uint64_t now_ns) {
+std::uint64_t SyncDelay::sync_wait_ns(std::uint64_t now_ns) const noexcept {
   const std::uint64_t since_ns = waiting_since_ns_.load(std::memory_order_relaxed);
-  if (since_ns == 0 || now_ns <= since_ns + kClientsWaitNs || !sends_wait_) {
+  return since_ns != 0 && now_ns > since_ns && sends_wait_ ? now_ns - since_ns : 0;
+}
+
+void SyncDelay::note_wait(std::uint64_t wait_ns, std::uint64_t now_ns) {
+  if (wait_ns <= kClientsWaitNs) {
     return;
   }
-  slow_wait_ns_ = now_ns - since_ns;
+  slow_wait_ns_ = wait_ns;
   if (reported_until_ns_.exchange(now_ns + kReportedForNs) < now_ns) {
-    host_.log(LogLevel::kWarn, "{}", describe_wait(now_ns - since_ns));
+    host_.log(LogLevel::kWarn, "{}", describe_wait(wait_ns));
   }
 }
 
-void SyncDelay::list_findings(const plugin::FindingSink& out, bool is_replica) {
+void SyncDelay::list_findings(const plugin::FindingSink& out,
+                              std::int64_t append_ms,
+                              bool is_replica) {
   const std::uint64_t now_ns = host_.mono_ns();
-  note_wait(now_ns);
+  note_wait(std::max(sync_wait_ns(now_ns), static_cast<std::uint64_t>(append_ms) * 1'000'000),
+            now_ns);
   if (now_ns < reported_until_ns_) {
     out.put(is_replica ? TENON_FINDING_WARNING : TENON_FINDING_CRITICAL,
             "disk_slow",

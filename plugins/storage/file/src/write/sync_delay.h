@@ -22,10 +22,12 @@ class SyncDelay {
   /// @param served  it has brought to the disk what it was to
   /// @param more  another one is asked for already
   void ended(bool served, bool more);
-  void list_findings(const plugin::FindingSink& out, bool is_replica);
+  /// @param append_ms  how long an append has been running, which only the disk can hold up
+  void list_findings(const plugin::FindingSink& out, std::int64_t append_ms, bool is_replica);
 
  private:
-  void note_wait(std::uint64_t now_ns);
+  std::uint64_t sync_wait_ns(std::uint64_t now_ns) const noexcept;
+  void note_wait(std::uint64_t wait_ns, std::uint64_t now_ns);
 
   const store::HostServices host_;
   std::atomic<bool> sends_wait_{false};
