@@ -108,7 +108,7 @@ class ClusterMember : public OtherBrokers {
   std::optional<AbsentConsumers> absent_consumers_{};
   std::optional<FilterTypes> filter_types_{};
   std::optional<OtherGroups> other_groups_{};
-  RivalMasters rivals_{s_.config, s_.advertised, s_.log};
+  RivalMasters rivals_{s_.config, s_.advertised, s_.log, s_.role};
 };
 
 /// This class adds the work of a replicated broker with the members of its own group.

@@ -1,8 +1,7 @@
 #include "roles/rival_masters.h"
 
+#include "role/role_status.h"
 #include "roles/routed_members.h"
-
-#include "tenon/proto/json.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -83,6 +82,13 @@ void RivalMasters::run() {
   }
 }
 
+/// Of two such leaders only one commits. The other may not notice for long, if its disk is frozen.
+bool RivalMasters::shares_votes_with(const proto::JsonNode& status) const {
+  const auto own = proto::JsonDocument::parse(role_.status().json());
+  return log_.commits() && own &&
+         own.value().root()["details"]["group"].string() == status["details"]["group"].string();
+}
+
 bool RivalMasters::is_rival(const std::string& address) const {
   proto::Command request;
   request.code = proto::RequestCode::kGetRoleStatus;
@@ -92,7 +98,8 @@ bool RivalMasters::is_rival(const std::string& address) const {
   }
   const auto document = proto::JsonDocument::parse(response.value().body);
   const proto::JsonNode status = document ? document.value().root() : proto::JsonNode{};
-  if (status["role"].string() != "master" || status["name"].string() != config_.name) {
+  if (status["role"].string() != "master" || status["name"].string() != config_.name ||
+      shares_votes_with(status)) {
     return false;
   }
   request.code = proto::RequestCode::kReadLogRange;

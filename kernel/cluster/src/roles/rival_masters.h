@@ -6,10 +6,12 @@
 #include "health/findings.h"
 #include "log/log.h"
 #include "peers/peer_client.h"
+#include "role/role.h"
 #include "util/local_address.h"
 
 #include "tenon/base/periodic_worker.h"
 #include "tenon/broker/config.h"
+#include "tenon/proto/json.h"
 
 #include <chrono>
 #include <map>
@@ -24,10 +26,11 @@ namespace tenon::broker {
 /// Life cycle: start() → stop(). Stop the client first: stop() waits for its call. Thread: any.
 class RivalMasters {
  public:
-  RivalMasters(const BrokerConfig& config, const Advertised& advertised, const Log& log)
+  RivalMasters(const BrokerConfig& config, const Advertised& advertised, const Log& log, Role& role)
       : config_(config),
         advertised_(advertised),
-        log_(log) {}
+        log_(log),
+        role_(role) {}
 
   void start(PeerClient& rpc);
   void stop() { worker_.stop(); }
@@ -40,11 +43,13 @@ class RivalMasters {
 
   std::set<std::string> addresses() const;
   void run();
+  bool shares_votes_with(const proto::JsonNode& status) const;
   bool is_rival(const std::string& address) const;
 
   const BrokerConfig& config_;
   const Advertised& advertised_;
   const Log& log_;
+  Role& role_;
   PeerClient* rpc_ = nullptr;
   mutable std::mutex mutex_;
   std::map<std::string, Steady::time_point> seen_{};
