@@ -212,6 +212,22 @@ def unknown_outcome(ctx):
     assert [r.body for r in stored(group[i], 0, 3)] == [b"before", b"behind", b"after"]
 
 
+@case("forward/receipt-comes-first")
+def receipt_first(ctx):
+    """A forwarding node drops a response to an envelope that it does not know to be taken. A worker responds to the
+    first request while the I/O thread is busy with the others."""
+    broker = Broker(ctx, None).start()
+    broker.create_topic(TOPIC)
+    with broker.client() as link:
+        frames = remoting.frame(remoting.STATUS) + 255 * remoting.frame(remoting.SEND, link.send_header(TOPIC), b"x")
+        for channel in range(100):
+            fields = {"brokerName": "broker-a", "channel": channel, "client": "192.0.2.1:1234"}
+            opaque = link.start(remoting.FORWARD, fields, frames)
+            while not (frame := link.read()).flag & 1:
+                assert int(frame.ext["channel"]) < channel, f"a response has overtaken receipt {channel}"
+            assert (frame.opaque, frame.code) == (opaque, 0)
+
+
 @case("forward/envelopes")
 def envelopes(ctx):
     """A follower passes no envelope on, and the leader names what is wrong with a bad one and carries out none of

@@ -6,6 +6,7 @@
 
 #include <limits>
 #include <string>
+#include <utility>
 
 namespace tenon::broker {
 
@@ -37,7 +38,10 @@ Result<Reply> RelayedClients::open_envelope(const Request& request) {
   }
   TENON_TRY(const FramesPtr frames, decode_frames(std::string(as_text(request.command.body))));
   TENON_TRY(const auto channel, channel_of(link, envelope));
-  write_reply(link->out(), request.command, {});
+  // Trap: other threads' responses can overtake out(), and the sender drops those that precede this.
+  std::string receipt;
+  write_reply(receipt, request.command, {});
+  link->send(std::move(receipt));
   channel->receive(frames);
   return Reply::nothing();
 }
