@@ -291,6 +291,9 @@ def leases(ctx):
     a.wait_parked(1)
     done(broker.call(remoting.RENEW_LEASES, {"consumerGroup": "G", "leaseOwner": "a", "end": "true"}))
     assert [(r.offset, r.reconsume) for r in b.finish(waiting)] == [(0, 1), (1, 1)]
+    send(broker, [0], "Other")
+    later = Consumer(broker, topic="Other")
+    later.ack(*later.pop(1))  # unlike a delivery, it waits for the journal
     broker.kill()
     broker.config = with_options(broker.config, lease="3s")
     renewed = time.monotonic()
