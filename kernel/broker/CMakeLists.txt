@@ -8,7 +8,12 @@ tenon_library(broker LAYER 4
     src/log/breaks.cpp
     src/log/deletion_log.cpp
     src/log/log.cpp
-    src/log/retention.cpp
+    src/retention/backlogs.cpp
+    src/retention/consent.cpp
+    src/retention/losses.cpp
+    src/retention/outlook.cpp
+    src/retention/readers.cpp
+    src/retention/retention.cpp
     src/log/split_batch.cpp
     src/log/trusted_time.cpp
     src/broker.cpp

@@ -18,7 +18,7 @@ TOPIC, GROUP = "Orders", "Readers"
 OK, FLUSH_DISK_TIMEOUT, SLAVE_NOT_AVAILABLE, FLUSH_SLAVE_TIMEOUT, SERVICE_NOT_AVAILABLE = 0, 10, 11, 12, 14
 MODES = ("async", "sync")
 PATIENT = {"slave_timeout_ms": HANG * 1000}  # for cases in which no send may time out, whatever the machine's load
-EXPIRING = {"retention": {"file_reserved_hours": 0, "delete_when": "", "round_ms": 100}}
+EXPIRING = {"retention": {"file_reserved_hours": 0, "keep_unconsumed": False, "delete_when": "", "round_ms": 100}}
 
 
 def in_both_modes(name):

@@ -4,6 +4,7 @@ tenon_library(config LAYER 2 COLD
   PUBLIC tenon::base
   SOURCES src/problems.cpp src/printer.cpp src/reader.cpp src/toml.cpp
   HEADERS
+    include/tenon/config/optional_flag.h
     include/tenon/config/printer.h
     include/tenon/config/problems.h
     include/tenon/config/reader.h

@@ -7,7 +7,7 @@ use std::os::raw::{c_char, c_void};
 pub type tenon_status = i32;
 
 pub const TENON_ABI_MAJOR: u16 = 1;
-pub const TENON_ABI_MINOR: u16 = 7;
+pub const TENON_ABI_MINOR: u16 = 8;
 pub const TENON_ENTRY_MAGIC: u64 = 0x474c_504e_4f4e_4554;
 pub const TENON_PROP_NAME_END: u8 = 1;
 pub const TENON_PROP_VALUE_END: u8 = 2;

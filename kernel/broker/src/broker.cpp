@@ -63,6 +63,7 @@ using std::chrono::milliseconds;
 constexpr milliseconds kFlushScan{50};
 constexpr milliseconds kOverdueScan{50};
 constexpr milliseconds kSlowReadScan{100};
+constexpr milliseconds kGrowthScan{500};
 constexpr milliseconds kSamplePeriod{1'000};
 constexpr milliseconds kDeletionsPeriod{500};
 constexpr milliseconds kLabelPeriod{500};
@@ -122,6 +123,7 @@ class BrokerImpl final : public Broker {
   Result<> open_store(const PluginSlots& slots, const Result<>& tables);
   Result<> open_ports();
   Result<> build_services();
+  void run_retention();
   void start_timers();
   void start_findings();
   void doubt_lost_offsets();
@@ -160,6 +162,7 @@ class BrokerImpl final : public Broker {
   const std::int64_t started_ms_ = steady_ms(clock_);
   std::optional<TrustedTime> trusted_time_{};
   std::unique_ptr<Log> log_{};
+  std::optional<Retention> retention_{};
   std::unique_ptr<PullEngine> pulls_{};
   host::PluginList txn_plugins_{TENON_TXN_CHECK_IID};
   CheckPolicy check_policy_{};
@@ -173,7 +176,6 @@ class BrokerImpl final : public Broker {
   std::optional<StoreLabel> label_{};
   std::unique_ptr<Workers> workers_{};
   std::unique_ptr<net::IoPool> pool_{};
-  Retention retention_{config_.retention, clock_};
   LiveConfig live_{config_, clock_};
   std::unique_ptr<net::ReverseCalls> calls_ = net::ReverseCalls::create();
   std::optional<Services> services_{};
@@ -215,8 +217,8 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   TENON_TRY(replace_plugins(PluginKind::kService, slots.services));
   live_.add(
       "deleteWhen",
-      [this] { return retention_.hours(); },
-      [this](std::string_view text) { return retention_.set_hours(text); });
+      [this] { return retention_->hours(); },
+      [this](std::string_view text) { return retention_->set_hours(text); });
   announced_.add_name_servers_to(live_);
   TENON_TRY(live_.load());
   TENON_TRY(check_java_store(config_.store_root));
@@ -254,6 +256,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
   has_role_ = true;
+  retention_->losses().begin();
   announced_.attach(*registrar_);
   label_->note(role_->may_trail());
   every_on_worker(kLabelPeriod, [this] { label_->note(role_->may_trail()); });
@@ -346,6 +349,7 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
   if (log_->info().lmq_max > 0) {
     offsets_.keep_light_file();
   }
+  retention_.emplace(config_, *log_, Readers{topics_, groups_, offsets_, consumers_}, clock_);
   pulls_ = std::make_unique<PullEngine>(config_, *log_);
   const auto delete_lmqs = [this](std::span<tenon_lmq_state> lmqs, Tenure tenure) {
     return role_->deletions().delete_lmqs(lmqs, tenure);
@@ -369,6 +373,7 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
                                                      check_policy_,
                                                      consumers_,
                                                      name_servers_,
+                                                     retention_->losses(),
                                                      slots.replication.plugin,
                                                      delete_lmqs,
                                                      [this](std::int64_t kept_ms) {
@@ -401,6 +406,7 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
                       *features_,
                       *offset_check_,
                       findings_,
+                      *retention_,
                       [this] {
                         label_->note(true);
                         offset_check_->follows();
@@ -428,6 +434,7 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   topics_.watch_batch_topics([this](std::string_view topic) { log_->expect_batches(topic); });
   TENON_TRY(role_->recovered());
   features_->load();
+  retention_->start();
   return ok();
 }
 
@@ -447,7 +454,7 @@ Result<> BrokerImpl::open_ports() {
 }
 
 Result<> BrokerImpl::build_services() {
-  services_.emplace(Services{config_,    clock_,        advertised_,   *log_,     retention_,
+  services_.emplace(Services{config_,    clock_,        advertised_,   *log_,     *retention_,
                              topics_,    groups_,       offsets_,      filters_,  consumer_filters_,
                              consumers_, producers_,    locks_,        *pulls_,   holds_,
                              *workers_,  stats_,        *features_,    *calls_,   live_,
@@ -487,6 +494,17 @@ void BrokerImpl::every_on_worker(milliseconds period, Fn fn, Workers::Lane lane)
   });
 }
 
+void BrokerImpl::run_retention() {
+  FeatureHolds holds{.lowest = [this] { return features_->lowest_hold(); },
+                     .relieve = [this](const tenon_relief& relief) { features_->relieve(relief); }};
+  for (std::int32_t level = 1; level <= levels_.max_level(); ++level) {
+    holds.longest_delay_ms = std::max(holds.longest_delay_ms, levels_.delay_ms(level));
+  }
+  others_->find_absent_consumers();
+  retention_->round(*trusted_time_, holds);
+  others_->find_absent_consumers();
+}
+
 void BrokerImpl::start_timers() {
   every_on_worker(milliseconds(config_.flush_delay_offset_ms), [this] { features_->persist(); });
   every_on_worker(milliseconds(config_.flush_consumer_offset_ms), [this] { persist_tables(); });
@@ -495,14 +513,11 @@ void BrokerImpl::start_timers() {
           config_.channel_expired_ms / kExpireScansPerLife, 1, kExpireScanMaxMs)),
       [this] { expire_clients(); },
       Workers::Lane::kAdmin);
-  every_on_worker(milliseconds(config_.retention.round_ms), [this] {
-    others_->find_absent_consumers();
-    Holds holds{.find = [this] { return features_->lowest_hold(); }};
-    for (std::int32_t level = 1; level <= levels_.max_level(); ++level) {
-      holds.longest_delay_ms = std::max(holds.longest_delay_ms, levels_.delay_ms(level));
+  every_on_worker(milliseconds(config_.retention.round_ms), [this] { run_retention(); });
+  every_on_worker(kGrowthScan, [this] {
+    if (retention_->is_due()) {
+      run_retention();
     }
-    retention_.round(*log_, offsets_, *trusted_time_, holds);
-    others_->find_absent_consumers();
   });
   every_on_worker(kDeletionsPeriod, [this] { role_->deletions().tend(); });
   every_on_worker(kSamplePeriod, [this] { trusted_time_->persist(); });
@@ -531,7 +546,11 @@ void BrokerImpl::start_timers() {
 }
 
 void BrokerImpl::start_findings() {
-  findings_.add(store_findings(*log_, config_.retention));
+  findings_.add([this](std::vector<Finding>& out) {
+    retention_->outlook().list_findings(out);
+    retention_->losses().list_findings(out);
+  });
+  findings_.add(store_findings(*log_));
   findings_.add([this](std::vector<Finding>& out) { role_->status().find_unregistered(out); });
   findings_.add(
       [this](std::vector<Finding>& out) { DoubtfulTables{*log_, topics_, groups_}.find(out); });

@@ -9,7 +9,7 @@ namespace {
 
 // A new member changes this number: give it a key below, print configs/broker.toml anew, and change
 // the number.
-static_assert(sizeof(BrokerConfig) - sizeof(LiveAddresses) == 1480,
+static_assert(sizeof(BrokerConfig) - sizeof(LiveAddresses) == 1488,
               "every member of BrokerConfig needs a key");
 
 void describe_identity(config::Visitor& v, BrokerConfig& c) {
@@ -301,18 +301,19 @@ void describe_disk(config::Visitor& v, RetentionConfig& c) {
           .per_node = true});
   v.live("clean_forcibly",
          &c.clean_forcibly,
-         {.doc = "Allow disk_force_pct to delete what has not expired.",
+         {.doc = "Unset: above disk_force_pct, unexpired files are deleted once they are consumed. "
+                 "true: also if they are not. false: they stay.",
           .rocketmq = "cleanFileForciblyEnable"});
   v.live("disk_force_pct",
          &c.disk_force_pct,
-         {.doc = "Above this disk use the oldest files are deleted whatever their age.",
+         {.doc = "Above this disk use files are deleted before they expire; see clean_forcibly.",
           .rocketmq = "diskSpaceCleanForciblyRatio",
           .min = 10,
           .max = 100,
           .per_node = true});
   v.live("disk_full_pct",
          &c.disk_full_pct,
-         {.doc = "Above this disk use messages are refused. 100: until the disk has no space.",
+         {.doc = "Above this disk use producers are rejected. 100: until the disk has no space.",
           .rocketmq = "diskSpaceWarningLevelRatio",
           .min = 10,
           .max = 100,
@@ -326,10 +327,17 @@ void describe_retention(config::Visitor& v, RetentionConfig& c) {
           .rocketmq = "fileReservedTime",
           .min = 0,
           .max = 87'600});
+  v.live(
+      "keep_unconsumed",
+      &c.keep_unconsumed,
+      {.doc = "An expired file stays while it has messages that are not consumed. false: its age "
+              "is a hard limit, which is the default where a broker.conf has fileReservedTime.",
+       .rocketmq = "keepUnconsumed"});
   v.live("waiting_reserved_hours",
          &c.waiting_reserved_hours,
-         {.doc = "The same while waiting messages or unread retries need the file; at least an "
-                 "hour more than the longest delay level. 0: they expire like others.",
+         {.doc = "Without keep_unconsumed: how long a file is kept that waiting messages or unread "
+                 "retries need; at least an hour more than the longest delay level. 0: they expire "
+                 "like others.",
           .rocketmq = "waitingReservedHours",
           .min = 0,
           .max = 87'600});

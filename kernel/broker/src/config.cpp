@@ -1,7 +1,7 @@
 #include "tenon/broker/config.h"
 
-#include "log/retention.h"
 #include "peers/peer_client.h"
+#include "retention/retention.h"
 #include "util/host_names.h"
 #include "util/key_visitor.h"
 #include "util/local_address.h"

@@ -48,7 +48,7 @@ tenon_host_feature idle_broker(const tenon_storage& log, void* log_self) {
   idle(t.notify, t.respond, t.can_respond, t.pull);
   idle(t.config, t.group_members, t.change_group, t.topic_route);
   idle(t.declare_attribute, t.declare_capability, t.all_capable, t.delete_lmqs);
-  idle(t.notify_consumer, t.append_from, t.note_cut, t.may_deliver);
+  idle(t.notify_consumer, t.append_from, t.note_cut, t.may_deliver, t.count_deleted);
   t.invoke =
       [](void*, const tenon_invoke*, std::int32_t*, const tenon_sink*, tenon_error* err) noexcept {
         return tenon_fail(err, TENON_UNSUPPORTED, "this broker is idle, and serves no requests");

@@ -26,7 +26,7 @@ add_test(NAME layering_relative_includes WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
 
 # The same between the directories of the broker and of the file store, from the lowest; see their READMEs.
 add_test(NAME layering_broker COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes.py ${PROJECT_SOURCE_DIR}/kernel/broker/src
-  util tables log stats pull health client peers feature role requests admin service)
+  util tables log stats pull health client retention peers feature role requests admin service)
 add_test(NAME layering_file_store COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes.py ${PROJECT_SOURCE_DIR}/plugins/storage/file/src
   base log queue index integrity write recovery)
 add_test(NAME layering_includes COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes_test.py)

@@ -217,6 +217,10 @@ typedef struct tenon_host_feature {
            tenon_bytes record,
            int32_t* response_code,
            tenon_error* err);
+  /* [worker] Since 1.8, on a master. Adds to the messages of a topic that were deleted before a consumer
+   * group had them. group is empty for waiting messages, which no group has been offered yet. The broker
+   * counts by itself what retention takes from behind a committed offset. */
+  TENON_FN(void, count_deleted, void* ctx, tenon_str group, tenon_str topic, uint64_t count);
 } tenon_host_feature;
 
 /* tenon_feature.caps, since 1.5: arrived may get a packed batch as one entry with TENON_WHOLE_BATCH. */
@@ -331,7 +335,8 @@ typedef struct tenon_feature {
            const tenon_metric_sink* out);
   /* [worker, serial] Since 1.5, on every node, before a round of retention that could delete waiting
    * messages. Puts a topic, a queue and a position for what still waits there. The log then stays from
-   * the lowest one on, within retention.waiting_reserved_hours and while the disk has room. */
+   * the lowest one on, even if that stops producers; see relieve. Without retention.keep_unconsumed it
+   * stays within retention.waiting_reserved_hours. */
   TENON_FN(void, holds, void* self, const tenon_queue_sink* out);
   /* [any-thread] Since 1.6. A request is about to change or delete a consumer group, to set its offsets,
    * or to send a message back. A failure rejects it with the text of err. It is not called for pulls,
@@ -351,10 +356,15 @@ typedef struct tenon_feature {
            size_t n,
            const tenon_sink* out,
            tenon_error* err);
+  /* [worker, serial] Since 1.8, on a master, about every minute and before retention deletes. A few
+   * messages should not hold whole segments. So a feature stores what it holds in front of below again at
+   * the end of the log, and a wrapper copies the backlogs there, unless that would free too little. The
+   * work may go on after the call: holds and copied_offset tell when it is safe. */
+  TENON_FN(void, relieve, void* self, const tenon_relief* relief);
 } tenon_feature;
 
-TENON_ASSERT_SIZE(tenon_host_feature, 344);
-TENON_ASSERT_SIZE(tenon_feature, 184);
+TENON_ASSERT_SIZE(tenon_host_feature, 352);
+TENON_ASSERT_SIZE(tenon_feature, 192);
 
 TENON_EXTERN_C_END
 

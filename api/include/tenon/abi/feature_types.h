@@ -276,6 +276,30 @@ typedef struct tenon_origin {
   uint32_t reserved0;
 } tenon_origin;
 
+/* tenon_backlog.flags: dead letters that no application consumes. from is the offset of the consumer
+ * group tenon_cli_dlq, which stands behind the letters that are dealt with. */
+enum { TENON_BACKLOG_DEAD_LETTERS = 1 };
+
+/* The messages of a queue that are not consumed. Since 1.8; its size is fixed. */
+typedef struct tenon_backlog {
+  tenon_str topic;
+  uint32_t queue_id;
+  uint32_t flags; /* TENON_BACKLOG_... */
+  int64_t from;   /* the offset of the first */
+} tenon_backlog;
+
+/* What retention wants to delete next, and what is in its way. Since 1.8. */
+typedef struct tenon_relief {
+  uint32_t size;
+  uint32_t reserved0;
+  uint64_t below;     /* the start of a segment; at most min_phys if nothing is wanted */
+  int64_t expired_ms; /* dead letters from before this time may be given up; 0 = none may */
+  /* Each backlog whose first message lies in front of below, in the log or in a wrapper's copy.
+   * Nobody needs the copy of a queue that is not listed, nor the part in front of from. */
+  const tenon_backlog* backlogs;
+  size_t count;
+} tenon_relief;
+
 /* Flags of append. */
 enum { TENON_APPEND_COUNT = 1 /* counts in the statistics of sent messages */ };
 /* Modes of topic. */
@@ -310,6 +334,8 @@ TENON_ASSERT_SIZE(tenon_lmq_state, 40);
 TENON_ASSERT_SIZE(tenon_checkpoint, 48);
 TENON_ASSERT_SIZE(tenon_feature_state, 64);
 TENON_ASSERT_SIZE(tenon_origin, 32);
+TENON_ASSERT_SIZE(tenon_backlog, 32);
+TENON_ASSERT_SIZE(tenon_relief, 40);
 TENON_ASSERT_SIZE(tenon_topic_info, 16);
 TENON_ASSERT_SIZE(tenon_feature_group, 16);
 

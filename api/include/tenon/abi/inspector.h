@@ -65,6 +65,16 @@ typedef struct tenon_total_row {
   uint64_t total;
 } tenon_total_row;
 
+/* Messages that were deleted before they were consumed. Since 1.8. */
+typedef struct tenon_deleted_row {
+  uint32_t size;
+  uint32_t reserved0;
+  tenon_str group; /* empty for waiting messages */
+  tenon_str topic;
+  uint64_t count;  /* over all starts and masters */
+  int64_t last_ms; /* when it last grew */
+} tenon_deleted_row;
+
 /* Lists of tenon_inspector.names: the topics of a consumer group, or the consumer groups of a topic. */
 enum {
   TENON_NAMES_COMMITTED_TOPICS = 0,
@@ -161,6 +171,9 @@ typedef struct tenon_inspector {
   /* Why a read of the log has failed in this request; empty if the storage gave no reason. Valid until
    * the next read. */
   TENON_FN(void, read_failure, void* ctx, tenon_str* out);
+
+  /* Since 1.8, in detailed_metrics too. Puts a tenon_deleted_row for each topic. group NULL = of all. */
+  TENON_FN(void, deleted, void* ctx, const tenon_str* group, const tenon_row_sink* out);
 } tenon_inspector;
 
 TENON_ASSERT_SIZE(tenon_row_sink, 24);
@@ -168,7 +181,8 @@ TENON_ASSERT_SIZE(tenon_topic_row, 56);
 TENON_ASSERT_SIZE(tenon_client_row, 88);
 TENON_ASSERT_SIZE(tenon_statistic, 80);
 TENON_ASSERT_SIZE(tenon_total_row, 32);
-TENON_ASSERT_SIZE(tenon_inspector, 208);
+TENON_ASSERT_SIZE(tenon_deleted_row, 56);
+TENON_ASSERT_SIZE(tenon_inspector, 216);
 
 TENON_EXTERN_C_END
 

@@ -136,6 +136,9 @@ typedef struct tenon_queue_bounds {
   int64_t min_offset, max_offset; /* max = next; min <= max */
   uint64_t min_phys;
   int64_t last_store_ms;
+  /* Since 1.8; the host presets 0. The messages below it outlast their segments, because a wrapper has
+   * a copy. INT64_MAX: the wrapper keeps the whole queue, by a retention of its own. */
+  int64_t copied_offset;
 } tenon_queue_bounds;
 
 /* tenon_log_bounds.health, tenon_retention_result.health */
@@ -186,7 +189,9 @@ typedef struct tenon_retention {
   int64_t now_ms;
   int64_t keep_ms;
   uint32_t max_files;
-  uint32_t disk_clean_pct, disk_force_pct, disk_full_pct; /* usual: 75, 85, 90 */
+  /* Usual: 75, 85, 90. Above the last, report TENON_HEALTH_DISK_FULL. Since 1.8 the host then rejects
+   * producers itself, so go on taking appends: they work the backlog off. */
+  uint32_t disk_clean_pct, disk_force_pct, disk_full_pct;
 } tenon_retention;
 
 typedef struct tenon_retention_result {
@@ -195,7 +200,8 @@ typedef struct tenon_retention_result {
   uint64_t bytes;
   uint64_t min_phys;
   uint32_t disk_pct_x100;
-  uint32_t health; /* TENON_HEALTH_... */
+  uint32_t health;     /* TENON_HEALTH_... */
+  uint64_t disk_bytes; /* since 1.8: the size of the disk that disk_pct_x100 is of; 0 = unknown */
 } tenon_retention_result;
 
 typedef struct tenon_key_query {
@@ -277,12 +283,12 @@ TENON_ASSERT_SIZE(tenon_append_result, 32);
 TENON_ASSERT_SIZE(tenon_extent, 16);
 TENON_ASSERT_SIZE(tenon_view, 40);
 TENON_ASSERT_SIZE(tenon_index_entry, 48);
-TENON_ASSERT_SIZE(tenon_queue_bounds, 40);
+TENON_ASSERT_SIZE(tenon_queue_bounds, 48);
 TENON_ASSERT_SIZE(tenon_log_bounds, 56);
 TENON_ASSERT_SIZE(tenon_recover_opts, 40);
 TENON_ASSERT_SIZE(tenon_recover_result, 48);
 TENON_ASSERT_SIZE(tenon_retention, 40);
-TENON_ASSERT_SIZE(tenon_retention_result, 32);
+TENON_ASSERT_SIZE(tenon_retention_result, 40);
 TENON_ASSERT_SIZE(tenon_key_query, 56);
 TENON_ASSERT_SIZE(tenon_key_result, 24);
 TENON_ASSERT_SIZE(tenon_storage_info, 24);

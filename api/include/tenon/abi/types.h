@@ -25,7 +25,7 @@
 /* Version of these headers. A host refuses another major, and a minor that is older than it
  * accepts for the kind of plug-in (docs/plugins/abi.md). */
 #define TENON_ABI_MAJOR 1
-#define TENON_ABI_MINOR 7
+#define TENON_ABI_MINOR 8
 
 /* Function types do not throw. From C++17 on that is part of the type: storing a function that may
  * throw in an interface struct does not compile. */

@@ -64,6 +64,19 @@ std::string quote_if_needed(std::string_view text) {
   return plain ? std::string(text) : in_quotes;
 }
 
+std::string quote_for_shell(std::string_view text) {
+  constexpr std::string_view kPlain =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+%@:,./";
+  if (!text.empty() && text.find_first_not_of(kPlain) == std::string_view::npos) {
+    return std::string(text);
+  }
+  std::string out = "'";
+  for (const char c : escape_controls(text)) {
+    out += c == '\'' ? std::string_view(R"('\'')") : std::string_view(&c, 1);
+  }
+  return out + "'";
+}
+
 std::string excerpt(std::string_view text, std::size_t max_bytes) {
   const bool cut = text.size() > max_bytes;
   if (cut) {

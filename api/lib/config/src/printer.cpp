@@ -69,8 +69,8 @@ std::vector<std::string> member_lines(const ConfigNode::Table& table) {
 std::pair<std::string, std::string> describe_value(std::string_view name, const ValueRef& value) {
   return std::visit(
       [&]<class T>(const T* v) -> std::pair<std::string, std::string> {
-        if constexpr (std::is_same_v<T, bool>) {
-          return {"bool", *v ? "true" : "false"};
+        if constexpr (std::is_same_v<T, bool> || std::is_same_v<T, OptionalFlag>) {
+          return {"bool", fmt::to_string(*v)};
         } else if constexpr (std::is_integral_v<T>) {
           const auto number = static_cast<std::int64_t>(*v);
           if (is_size_key(name) && number >= 1024) {
@@ -93,6 +93,7 @@ std::pair<std::string, std::string> describe_value(std::string_view name, const 
         }
       },
       std::visit([](auto* p) -> std::variant<const bool*,
+                                             const OptionalFlag*,
                                              const std::uint16_t*,
                                              const std::int32_t*,
                                              const std::uint32_t*,
@@ -232,9 +233,9 @@ void Printer::put(KeyEntry entry) {
   }
   comment(fmt::format("{}", fmt::join(facts, " ")));
   const std::size_t dot = entry.path.rfind('.');
-  text_ += fmt::format("{} = {}\n\n",
-                       dot == std::string::npos ? entry.path : entry.path.substr(dot + 1),
-                       entry.default_text);
+  const std::string name = dot == std::string::npos ? entry.path : entry.path.substr(dot + 1);
+  text_ += entry.default_text.empty() ? fmt::format("# {} = false\n\n", name)  // an OptionalFlag
+                                      : fmt::format("{} = {}\n\n", name, entry.default_text);
   entries_.push_back(std::move(entry));
 }
 

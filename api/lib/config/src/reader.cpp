@@ -100,6 +100,10 @@ void Reader::key(std::string_view name, ValueRef value, const KeyInfo& info) {
     if constexpr (std::is_same_v<T, bool>) {
       const auto* found = std::get_if<bool>(&at->value);
       found ? static_cast<void>(*out = *found) : wrong_type(*at, name, "true or false");
+    } else if constexpr (std::is_same_v<T, OptionalFlag>) {
+      const auto* found = std::get_if<bool>(&at->value);
+      found ? static_cast<void>(*out = written_flag(*found))
+            : wrong_type(*at, name, "true or false");
     } else if constexpr (std::is_integral_v<T>) {
       auto number = static_cast<std::int64_t>(*out);
       read_integer(*at, name, within<T>(info), number);

@@ -20,8 +20,8 @@ class KeyCollector final : public config::Visitor {
         entry = {KeyType::kText, v->string(), info};
       } else if constexpr (std::is_same_v<T, std::string>) {
         entry = {KeyType::kText, *v, info};
-      } else if constexpr (std::is_same_v<T, bool>) {
-        entry = {KeyType::kFlag, *v ? "true" : "false", info};
+      } else if constexpr (std::is_same_v<T, bool> || std::is_same_v<T, config::OptionalFlag>) {
+        entry = {KeyType::kFlag, fmt::to_string(*v), info};
       } else if constexpr (std::is_arithmetic_v<T>) {
         entry = {
             std::is_integral_v<T> ? KeyType::kInteger : KeyType::kOther, fmt::to_string(*v), info};

@@ -164,6 +164,9 @@ void derive_store(RocketmqFile& file) {
   if (file.flag("enableMultiDispatch").value_or(false) || lmq) {
     file.set("enableMultiDispatch", "storage.options.multi_dispatch", true);
   }
+  if (file.integer("fileReservedTime") && !file.flag("keepUnconsumed")) {
+    file.set("fileReservedTime", "retention.keep_unconsumed", false);
+  }
   if (const std::int64_t hours = file.integer("fileReservedTime").value_or(0); hours > 0) {
     file.set("fileReservedTime",
              "txn_check.options.reserved",

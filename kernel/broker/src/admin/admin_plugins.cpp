@@ -3,7 +3,7 @@
 #include "admin/handlers.h"
 #include "admin/shown_settings.h"
 #include "log/log.h"
-#include "log/retention.h"
+#include "retention/retention.h"
 
 #include "tenon/base/escape.h"
 #include "tenon/host/call.h"

@@ -1,7 +1,7 @@
 // Housekeeping of queues: 306, 316, 329 (spec: broker §15.3; remoting §7.8).
 #include "admin/handlers.h"
 #include "log/log.h"
-#include "log/retention.h"
+#include "retention/retention.h"
 #include "role/deletions.h"
 
 #include "tenon/base/log.h"

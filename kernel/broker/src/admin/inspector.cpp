@@ -292,6 +292,19 @@ void read_failure(Context& /*c*/, tenon_str* out) {
   *out = reads != nullptr ? abi_str(reads->failure) : tenon_str{};
 }
 
+void deleted(Context& c, const tenon_str* group, const tenon_row_sink* out) {
+  const auto of = group != nullptr ? std::optional(text(*group)) : std::nullopt;
+  for (const Losses::Row& one : c.s.retention.losses().rows(of)) {
+    const tenon_deleted_row row{sizeof row,
+                                0,
+                                abi_str(one.group),
+                                abi_str(one.topic),
+                                static_cast<std::uint64_t>(one.count),
+                                one.last_ms};
+    out->put(out->ctx, &row);
+  }
+}
+
 tenon_inspector table_of(Context& c) {
   tenon_inspector t{};
   t.size = sizeof t;
@@ -314,6 +327,7 @@ tenon_inspector table_of(Context& c) {
   t.statistic = kGuarded<statistic>;
   t.totals = kGuarded<totals>;
   t.series = kGuarded<series>;
+  t.deleted = kGuarded<deleted>;
   if (c.request != nullptr) {
     t.flags |= flag_if(c.s.advertised.is_outside(*c.request->connection), TENON_INSPECTOR_OUTSIDE);
     t.address = abi_str(c.s.advertised.address_for(*c.request->connection));

@@ -113,7 +113,10 @@ void mark_settings(const std::filesystem::path& store_root, std::string_view tex
 /// Whether a message can last longer with `value` than with `other`.
 bool keeps_longer(std::string_view name, const std::string& value, const std::string& other) {
   if (name == "cleanFileForciblyEnable") {
-    return flag_of(value) < flag_of(other);
+    return value != other && (flag_of(value) == false || flag_of(other) == true);
+  }
+  if (name == "keepUnconsumed") {
+    return flag_of(value) > flag_of(other);
   }
   return (name == "fileReservedTime" || name == "waitingReservedHours" ||
           name == "diskSpaceCleanForciblyRatio") &&
@@ -144,7 +147,7 @@ class LiveConfig::LiveKeys final : public KeyVisitor {
   void live(std::string_view name, config::LiveRef value, const config::KeyInfo& info) override {
     TENON_CHECK(!info.rocketmq.empty(), "the live setting {} has no name to be changed by", name);
     const auto add = [&]<class T>(Live<T>* member) {
-      if constexpr (std::is_same_v<T, bool>) {
+      if constexpr (std::is_same_v<T, bool> || std::is_same_v<T, config::OptionalFlag>) {
         owner_.add_flag(std::string(info.rocketmq), *member);
       } else {
         using Limits = std::numeric_limits<T>;
@@ -204,6 +207,18 @@ void LiveConfig::add_flag(std::string name, Live<bool>& member) {
                             },
                             [](std::string_view text) { return flag_of(text).has_value(); },
                             "must be true or false"};
+}
+
+void LiveConfig::add_flag(std::string name, Live<config::OptionalFlag>& member) {
+  keys_[std::move(name)] = {
+      [&member] { return setting_text(member.get()); },
+      [&member](std::string_view text) {
+        const auto flag = flag_of(text);
+        member.set(flag ? config::written_flag(*flag) : config::OptionalFlag::kUnset);
+        return true;
+      },
+      [](std::string_view text) { return text.empty() || flag_of(text); },
+      "must be true, false or empty"};
 }
 
 void LiveConfig::add_unsupported(std::string name,

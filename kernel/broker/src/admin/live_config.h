@@ -67,6 +67,7 @@ class LiveConfig {
   template <class T>
   void add_number(std::string name, Live<T>& member, std::int64_t min, std::int64_t max);
   void add_flag(std::string name, Live<bool>& member);
+  void add_flag(std::string name, Live<config::OptionalFlag>& member);
   void add_fixed(std::string name, std::function<std::string()> get);
   void add_unsupported(std::string name, const std::string& value, std::string_view feature);
   /// @return why the setting is rejected; empty if it is not

@@ -258,7 +258,7 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
     std::string_view text{};
   };
   const BrokerConfig& c = deps.config;
-  const std::array<Setting, 25> settings{{
+  const std::array<Setting, 26> settings{{
       {"broker.name", 0, c.name},
       {"broker.cluster", 0, c.cluster},
       {"broker.broker_ip1", 0, deps.has_address ? std::string_view(deps.ip) : ""},
@@ -274,6 +274,7 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
       {"query.query_max", c.query_max.get()},
       {"query.unique_query_max", c.unique_query_max.get()},
       {"retention.file_reserved_hours", c.retention.file_reserved_hours.get()},
+      {"retention.keep_unconsumed", c.retention.keep_unconsumed.get() ? 1 : 0},
       {"retention.disk_force_pct", c.retention.disk_force_pct.get()},
       {"replication.plugin", 0, deps.replication},
       {"transactions.reject_transaction_message", c.reject_transaction_message.get() ? 1 : 0},

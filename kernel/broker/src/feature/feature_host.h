@@ -27,6 +27,7 @@ class Consumers;
 class Filters;
 class Groups;
 class Offsets;
+class Losses;
 class Producers;
 class PullEngine;
 class NameServers;
@@ -50,6 +51,7 @@ struct FeatureDeps {
   CheckPolicy& check_policy;
   const Consumers& consumers;
   NameServers& name_servers;
+  Losses& losses;
   std::string replication{};  ///< its plug-in; empty on a lone broker
   std::function<Result<>(std::span<tenon_lmq_state>, Tenure)> delete_lmqs{};
   std::function<std::int64_t(std::int64_t kept_ms)> trusted_ms{};

@@ -368,25 +368,33 @@ std::optional<tenon_position> Features::position(const GroupQueue& queue) const 
   return std::nullopt;
 }
 
-Holds::Lowest Features::lowest_hold() const {
+LogHold Features::lowest_hold() const {
   const auto put = [](void* ctx, tenon_str topic, std::uint32_t, std::int64_t phys) noexcept {
-    if (auto& lowest = *static_cast<Holds::Lowest*>(ctx); std::cmp_less(phys, lowest.phys)) {
-      lowest = {static_cast<std::uint64_t>(phys), std::string(host::text(topic))};
+    if (auto& lowest = *static_cast<LogHold*>(ctx); std::cmp_less(phys, lowest.phys)) {
+      lowest = {.phys = static_cast<std::uint64_t>(phys), .topic = std::string(host::text(topic))};
     }
   };
-  Holds::Lowest lowest;
+  LogHold lowest;
   const tenon_queue_sink sink{sizeof sink, 0, &lowest, put};
   for (const Feature& feature : features_) {
     if (feature.api->holds != nullptr) {
       const host::Call call(feature.api.meter->plugin(), "holds", host::kNoBudget);
       feature.api->holds(feature.api.self, &sink);
       if (call.failed()) {  // anything may still wait
-        lowest = {0, feature.instance->id()};
+        lowest = {.phys = 0, .topic = feature.instance->id()};
       }
     }
   }
-  last_hold_ = lowest.topic.empty() ? TENON_NO_LIMIT : lowest.phys;
   return lowest;
+}
+
+void Features::relieve(const tenon_relief& relief) const {
+  for (const Feature& feature : features_) {
+    if (feature.api->relieve != nullptr) {
+      const host::Call call(feature.api.meter->plugin(), "relieve", host::kNoBudget);
+      feature.api->relieve(feature.api.self, &relief);
+    }
+  }
 }
 
 std::string Features::ids() const {

@@ -8,7 +8,7 @@
 #include "feature/progress_file.h"
 #include "feature/send_hooks.h"
 #include "log/log.h"
-#include "log/retention.h"
+#include "retention/backlogs.h"
 #include "tables/pull_positions.h"
 
 #include "tenon/base/result.h"
@@ -90,8 +90,8 @@ class Features final : public ArrivalListener {
   /// Nothing unless a feature settles the group's messages of that queue one by one.
   std::optional<tenon_position> position(const GroupQueue& queue) const;
 
-  Holds::Lowest lowest_hold() const;                               ///< Thread: one at a time
-  std::uint64_t last_hold() const noexcept { return last_hold_; }  ///< lowest_hold() found this.
+  LogHold lowest_hold() const;                     ///< Thread: one at a time
+  void relieve(const tenon_relief& relief) const;  ///< Thread: the same
 
   std::string ids() const;        ///< sorted, with blanks between them
   proto::KvTable status() const;  ///< for the runtime table
@@ -122,7 +122,6 @@ class Features final : public ArrivalListener {
   std::deque<Feature> features_{};  ///< in the order of sends
   bool started_ = false;
   std::size_t leading_ = 0;  ///< so many of the last ones
-  mutable std::atomic<std::uint64_t> last_hold_{TENON_NO_LIMIT};
 };
 
 }  // namespace tenon::broker

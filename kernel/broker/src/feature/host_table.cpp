@@ -3,6 +3,7 @@
 #include "client/consumers.h"
 #include "feature/feature_host.h"
 #include "peers/name_servers.h"
+#include "retention/losses.h"
 #include "tables/groups.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"
@@ -227,8 +228,13 @@ std::int64_t offset(Feature& f, tenon_str group, tenon_str topic, std::uint32_t 
 
 void commit(
     Feature& f, tenon_str group, tenon_str topic, std::uint32_t queue_id, std::int64_t offset) {
-  f.host.deps().offsets.commit(
-      text(group), text(topic), static_cast<std::int32_t>(queue_id), offset);
+  const GroupQueue queue{text(group), text(topic), static_cast<std::int32_t>(queue_id)};
+  f.host.deps().losses.count_for(queue);
+  f.host.deps().offsets.commit(queue.group, queue.topic, queue.queue_id, offset);
+}
+
+void count_deleted(Feature& f, tenon_str group, tenon_str topic, std::uint64_t count) {
+  f.host.deps().losses.add(text(group), text(topic), static_cast<std::int64_t>(count));
 }
 
 void count(Feature& f, tenon_str item, tenon_str key, std::uint64_t value, std::uint64_t times) {
@@ -422,6 +428,7 @@ tenon_host_feature FeatureHost::table_for(Feature& feature) const {
   t.invoke = abi::Guarded<abi::invoke>::call;
   t.note_cut = abi::Guarded<abi::note_cut>::call;
   t.may_deliver = abi::Guarded<abi::may_deliver>::call;
+  t.count_deleted = abi::Guarded<abi::count_deleted>::call;
   return t;
 }
 

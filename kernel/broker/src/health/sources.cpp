@@ -4,48 +4,15 @@
 #include "pull/hold_table.h"
 #include "stats/stats_items.h"
 
-#include "tenon/broker/config.h"
-
 #include <fmt/format.h>
-
-#include <algorithm>
 
 namespace tenon::broker {
 namespace {
 
-constexpr std::int64_t kDiskMarginPct = 5;
-
-void find_disk_trouble(const Log& log,
-                       const RetentionConfig& retention,
-                       std::vector<Finding>& out) {
+void find_failed_writes(const Log& log, std::vector<Finding>& out) {
   const std::uint32_t health = log.log_bounds().health;
-  const tenon_disk_use use = log.disk_use();
-  const std::int64_t used_pct = std::max({use.log_pct, use.queues_pct, use.index_pct});
-  const std::int64_t full_pct = retention.disk_full_pct.get();
-  const std::int64_t force_pct = retention.disk_force_pct.get();
-  const bool forces_first = retention.clean_forcibly.get() && force_pct < full_pct;
-  const std::int64_t limit_pct = forces_first ? force_pct : full_pct;
   const std::string_view effect =
       log.is_replica() ? "this replica copies no messages" : "sends are rejected";
-  if ((health & TENON_HEALTH_DISK_FULL) != 0) {
-    out.push_back({Severity::kCritical,
-                   "disk_full",
-                   used_pct < 0 ? fmt::format("{}, because the storage is full", effect)
-                                : fmt::format("{}, because the disk is full: {}% is used, and "
-                                              "disk_full_pct is {}",
-                                              effect,
-                                              used_pct,
-                                              full_pct),
-                   "add space, or shorten the retention"});
-  } else if (used_pct >= 0 && used_pct > limit_pct - kDiskMarginPct) {
-    out.push_back({Severity::kWarning,
-                   "disk_filling",
-                   fmt::format("{}% of the disk is used; above {}% {}",
-                               used_pct,
-                               limit_pct,
-                               forces_first ? "unexpired messages may be deleted" : effect),
-                   "add space, or shorten the retention"});
-  }
   if ((health & TENON_HEALTH_NOT_WRITABLE) != 0) {
     out.push_back({Severity::kCritical,
                    "storage_failed",
@@ -91,9 +58,9 @@ void find_damage(const Log& log, std::vector<Finding>& out) {
 
 }  // namespace
 
-Findings::Source store_findings(const Log& log, const RetentionConfig& retention) {
-  return [&log, &retention](std::vector<Finding>& out) {
-    find_disk_trouble(log, retention, out);
+Findings::Source store_findings(const Log& log) {
+  return [&log](std::vector<Finding>& out) {
+    find_failed_writes(log, out);
     find_damage(log, out);
   };
 }

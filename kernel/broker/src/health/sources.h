@@ -8,10 +8,9 @@ namespace tenon::broker {
 class HoldTable;
 class Log;
 class StatsItems;
-struct RetentionConfig;
 
 /// Disk use, failures and damage, as any storage tells them.
-Findings::Source store_findings(const Log& log, const RetentionConfig& retention);
+Findings::Source store_findings(const Log& log);
 Findings::Source budget_findings(std::size_t pulls_max,
                                  const HoldTable& holds,
                                  const StatsItems& items);

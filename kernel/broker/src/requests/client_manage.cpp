@@ -6,6 +6,7 @@
 #include "pull/filter.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
+#include "retention/readers.h"
 #include "tables/groups.h"
 #include "tables/limits.h"
 #include "tables/offsets.h"
@@ -81,6 +82,12 @@ Result<> join_as_consumer(const ClientDeps& s,
   if (auto rejected = s.consumers.heartbeat(who, data)) {
     s.consumers.refresh(who.connection, data.group, who.now_ms);
     return std::move(*rejected);
+  }
+  for (const proto::SubscriptionData& one : data.subscriptions) {
+    if (data.message_model == proto::MessageModel::kBroadcasting &&
+        s.topics.find(one.topic) != nullptr) {
+      note_subscription(s.offsets, data.group, one.topic);
+    }
   }
   if (joins_broadcast) {
     s.offsets.positions().check_again();  // it may have passed a break without a name

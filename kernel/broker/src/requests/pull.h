@@ -7,6 +7,7 @@
 #include "requests/io_state.h"
 #include "requests/request.h"
 #include "requests/services.h"
+#include "retention/losses.h"
 #include "tables/light_topics.h"
 
 #include <atomic>
@@ -59,6 +60,7 @@ struct PullDeps {
   Workers& workers;
   Stats& stats;
   const host::Interceptors& interceptors;
+  Losses& losses;
 };
 
 class PullProcessor {

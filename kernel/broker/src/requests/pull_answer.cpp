@@ -184,6 +184,7 @@ void PullProcessor::log_if_overtaken(const Request& request,
       request.command.field(proto::kSeekField) == "true") {
     return;
   }
+  s_.losses.count_for({header.group, header.topic, header.queue_id});
   // A new group that asks for the oldest message has missed nothing, nor has one that seeks back.
   const std::int64_t committed = s_.offsets.query(header.group, header.topic, header.queue_id);
   if (header.offset < (committed >= 0 ? committed : 1)) {

@@ -159,7 +159,8 @@ PullDeps pull_deps(const Services& s) {
           s.holds,
           s.workers,
           s.stats,
-          s.interceptors};
+          s.interceptors,
+          s.retention.losses()};
 }
 
 }  // namespace

@@ -16,6 +16,7 @@
 namespace tenon::broker {
 
 class Features;
+class Retention;
 
 struct RoleDeps {
   const BrokerConfig& config;
@@ -28,6 +29,7 @@ struct RoleDeps {
   Features& features;
   OffsetCheck& offset_check;
   Findings& findings;
+  const Retention& retention;
   /// Notes in the store that another node may go on without this one. Blocks.
   std::function<void()> note_trailing = [] {};
 };

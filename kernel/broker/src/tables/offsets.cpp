@@ -7,6 +7,7 @@
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/offset_key.h"
+#include "tenon/proto/topics.h"
 
 #include <algorithm>
 #include <charconv>
@@ -66,7 +67,7 @@ std::string queues_json(const Offsets::QueueOffsets& queues, bool pretty) {
 }  // namespace
 
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
-  static constexpr std::array<std::string_view, 14> kNames{"#since ",
+  static constexpr std::array<std::string_view, 19> kNames{"#since ",
                                                            "#cuts ",
                                                            "#ends ",
                                                            "#listed ",
@@ -79,7 +80,12 @@ std::string_view note_key(Note kind, std::string_view group, std::string_view to
                                                            "#running ",
                                                            "#seen ",
                                                            "#misread ",
-                                                           "#obeyed "};
+                                                           "#obeyed ",
+                                                           "#subscribed ",
+                                                           "#counting ",
+                                                           "#counted ",
+                                                           "#lost ",
+                                                           "#lostAt "};
   thread_local std::string key;
   key.assign(kNames.at(static_cast<std::size_t>(kind))).append(topic).append(1, ' ').append(group);
   std::ranges::replace(key, '@', '!');
@@ -505,6 +511,17 @@ std::set<std::string> Offsets::partners(const Index& index, std::string_view nam
   return out;
 }
 
+std::set<std::string> Offsets::topics() const {
+  std::set<std::string> out;
+  const std::scoped_lock lock(keys_mutex_);
+  for (const auto& [topic, group] : by_topic_) {
+    if (out.empty() || *out.rbegin() != topic) {
+      out.emplace_hint(out.end(), topic);
+    }
+  }
+  return out;
+}
+
 std::set<std::string> Offsets::topics_of(std::string_view group) const {
   return partners(by_group_, group);
 }
@@ -522,17 +539,33 @@ void Offsets::remove(std::string_view group, std::string_view topic) {
   record_locked(record);
 }
 
+void Offsets::end_notes(std::initializer_list<Note> kinds, const GroupQueue& of) {
+  for (const Note kind : kinds) {
+    for (const auto& [queue_id, value] : notes(kind, of)) {
+      set_note(kind, {of.group, of.topic, queue_id}, -1, Keep::kAtSync);
+    }
+  }
+}
+
 void Offsets::remove_topic(std::string_view topic) {
   positions_.check_again();
   for (const std::string& group : groups_of(topic)) {
     remove(group, topic);
+    end_notes({Note::kLost, Note::kLostAt}, {group, topic});
   }
+  end_notes({Note::kSubscribed, Note::kCounted}, {.topic = topic});
 }
 
 void Offsets::remove_group(std::string_view group) {
   set_note(Note::kDeleted, {group}, next_era(era({group})), Keep::kAtSync);
-  for (const std::string& topic : topics_of(group)) {
+  std::set<std::string> topics = topics_of(group);
+  for (const std::string& topic : topics) {
     remove(group, topic);
+  }
+  topics.insert({fmt::format("{}{}", proto::kRetryPrefix, group),
+                 fmt::format("{}{}", proto::kDlqPrefix, group)});
+  for (const std::string& topic : topics) {
+    end_notes({Note::kLost, Note::kLostAt}, {group, topic});
   }
 }
 

@@ -47,7 +47,12 @@ enum class Note : std::uint8_t {
   kRunning,       ///< 1 if consumers were running at that reset
   kSeen,          ///< the last break (log/breaks.h) that the group has passed
   kMisread,       ///< of a queue: 1 while its groups have yet to go back to its start
-  kAppliedDeletions  ///< of the store: how many deletion records the table reflects (role/deletions.h)
+  kAppliedDeletions,  ///< of the store: how many deletion records the table reflects (role/deletions.h)
+  kSubscribed,        ///< of a topic: 1 once a consumer has subscribed it
+  kCounting,          ///< of the store: 1 once its losses are counted (retention/losses.h)
+  kCounted,           ///< of a queue: the losses in front of this offset are counted
+  kLost,              ///< of a group and a topic: how many messages were deleted unconsumed
+  kLostAt             ///< the time of the last of them
 };
 /// In memory of this thread, valid until the next call on it.
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic);
@@ -101,6 +106,7 @@ class Offsets {
   std::map<std::int32_t, std::int64_t> queues_of(std::string_view group,
                                                  std::string_view topic) const;
   QueueOffsets find(std::string_view key) const;  ///< the same by its key, also of a note
+  std::set<std::string> topics() const;           ///< that have offsets
   std::set<std::string> topics_of(std::string_view group) const;
   std::set<std::string> groups_of(std::string_view topic) const;
   // The next sync() makes these durable.
@@ -155,6 +161,7 @@ class Offsets {
   void adopt_locked(const proto::ConsumerOffsetTable& table, bool merge);
   void erase_with_notes_locked(std::string_view key);
   void set_note_locked(std::string_view key, std::int32_t queue_id, std::int64_t value, Keep keep);
+  void end_notes(std::initializer_list<Note> kinds, const GroupQueue& of);  ///< of all its queues
   std::int64_t next_era(std::int64_t era) const;
   std::int64_t find(std::string_view key, std::int32_t queue_id) const;
   void record_locked(std::string_view record);

@@ -1,6 +1,7 @@
 #include "roles/fitness_check.h"
 
 #include "feature/features.h"
+#include "retention/retention.h"
 #include "roles/routed_members.h"
 
 #include "tenon/base/clock_jumps.h"
@@ -334,9 +335,9 @@ void FitnessCheck::write_status(proto::JsonWriter& out) const {
   out.member("members_heard", std::ranges::count_if(members(), &Member::responds));
   out.member("outsider", node_.current().outsider);
   out.member("short_of_room",
-             retention.clean_forcibly && force_pct > 0 &&
+             retention.clean_forcibly != config::OptionalFlag::kFalse && force_pct > 0 &&
                  std::cmp_greater(std::max(disk.log_pct, disk.queues_pct), force_pct));
-  if (const std::uint64_t held = d_.features.last_hold(); held != TENON_NO_LIMIT) {
+  if (const std::uint64_t held = d_.retention.held_from(); held != TENON_NO_LIMIT) {
     out.member("held_from", held);
   }
   if (const auto unchecked_from = node_.comparison().unchecked_from()) {

@@ -49,7 +49,9 @@ Result<GroupSurvey::Member> survey_member(PeerClient& rpc, const std::string& ad
   const auto read = [&](const char* key, auto& value) {
     return !(std::istringstream(table[key]) >> value).fail();
   };
-  GroupSurvey::Member member{.address = address, .wall_ms = wall_ms_in(table)};
+  GroupSurvey::Member member{.address = address,
+                             .wall_ms = wall_ms_in(table),
+                             .is_master = table["brokerRole"].ends_with("MASTER")};
   double queues_ratio = 0;
   if (!read("commitLogMinOffset", member.log_min) || !read("commitLogMaxOffset", member.log_end) ||
       !read("commitLogDiskRatio", member.disk_ratio) ||

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "feature/capabilities.h"
-#include "log/retention.h"
 #include "peers/peer_client.h"
+#include "retention/consent.h"
 #include "roles/replicated_role.h"
 
 #include <functional>

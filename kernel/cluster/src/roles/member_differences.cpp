@@ -32,6 +32,7 @@ Difference difference_in(std::string_view setting) {
                                  {"features", "features_differ"},
                                  {"send.message_delay_level", "features_differ"},
                                  {"retention.file_reserved_hours", "retention_differs"},
+                                 {"retention.keep_unconsumed", "retention_differs"},
                                  {"retention.waiting_reserved_hours", "retention_differs"}});
   const auto* const named = std::ranges::find(kNamed, setting, &Difference::setting);
   return named != kNamed.end() ? *named : Difference{setting};

@@ -35,10 +35,10 @@ struct MemberState {
 
   bool elects = false;
   bool outsider = false;
-  int rank = 0;                                   ///< See Fitness::rank().
-  bool short_of_room = false;                     ///< It is about to delete unexpired segments.
-  std::optional<std::uint64_t> held_from{};       ///< Waiting messages need the log from here on.
-  std::optional<std::uint64_t> differs_at{};      ///< Its log differs from its master's here.
+  int rank = 0;                               ///< See Fitness::rank().
+  bool short_of_room = false;                 ///< It is about to delete unexpired segments.
+  std::optional<std::uint64_t> held_from{};   ///< Unconsumed messages need the log from here on.
+  std::optional<std::uint64_t> differs_at{};  ///< Its log differs from its master's here.
   std::optional<std::uint64_t> unchecked_from{};  ///< It has lost its checksums from here on.
   bool queues_differ = false;
 };

@@ -42,7 +42,7 @@ tenon_status put_stand_in(Broker& broker,
   proto::append_property(properties, kStandsFor, std::to_string(delay_mark(original)));
   proto::append_property(properties, proto::prop::kDelay, std::to_string(level));
   // RocketMQ delivers the stand-in itself.
-  proto::append_property(properties, proto::prop::kRealTopic, kUndeliverableTopic);
+  proto::append_property(properties, proto::prop::kRealTopic, proto::kUndeliverableTopic);
   proto::append_property(properties, proto::prop::kRealQueueId, "0");
   const std::string body = "the message at offset " + std::to_string(original.offset) +
                            " of delay level " + std::to_string(original.level) + " is damaged";

@@ -13,7 +13,7 @@ void UnreadRetries::list_topics(const Broker& broker) {
   topics_.clear();
   visit_settings(broker, TENON_CONFIG_TOPIC, {}, [&](std::string_view name, std::string_view json) {
     if (!name.starts_with(proto::kRetryPrefix) || has_own_retention(broker, name) ||
-        settings_named(broker, TENON_CONFIG_GROUP, group_of_failed(name)).empty()) {
+        settings_named(broker, TENON_CONFIG_GROUP, proto::group_of_failed(name)).empty()) {
       return;
     }
     if (const auto document = proto::JsonDocument::parse(json)) {
@@ -34,7 +34,7 @@ void UnreadRetries::hold(Broker& broker, const tenon_queue_sink& out) {
   for (const auto& [name, queue_count] : topics_) {
     for (std::uint32_t id = 0; id < queue_count; ++id) {
       const std::int64_t committed =
-          api.offset(api.ctx, plugin::str(group_of_failed(name)), plugin::str(name), id);
+          api.offset(api.ctx, plugin::str(proto::group_of_failed(name)), plugin::str(name), id);
       hold_from(broker.log(), name, id, committed, out);
     }
   }

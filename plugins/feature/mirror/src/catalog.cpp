@@ -132,7 +132,7 @@ Result<Catalog> read_tables(Source& source, const Patterns& topics, const Patter
   for (const auto& [group, has] : catalog.groups) {
     for (const std::string& name : failure_topics(group, has.offsets)) {
       // If a consumer group a_b exists, %RETRY%a_b belongs to it and not to group a.
-      const std::string_view owner = feature::group_of_failed(name);
+      const std::string_view owner = proto::group_of_failed(name);
       if (const auto found = table.topics.find(name);
           found != table.topics.end() && (owner == group || !group_table.groups.contains(owner))) {
         add_topic(catalog, found->second, group);
@@ -341,7 +341,7 @@ Result<std::string> uncopied_topics(Source& source,
 }
 
 bool is_copyable_group(std::string_view name) {
-  return name != kSourceGroup && !ops::is_system_group(name) && name != "CID_SYS_RMQ_TRANS";
+  return name != kSourceGroup && !proto::is_system_group(name) && name != "CID_SYS_RMQ_TRANS";
 }
 
 std::string json_of(const ops::Attributes& attributes) {

@@ -5,6 +5,7 @@
 #include "tenon/feature/own_retention.h"
 #include "tenon/proto/lag_codes.h"
 #include "tenon/proto/offset_key.h"
+#include "tenon/proto/topics.h"
 
 #include <algorithm>
 #include <array>
@@ -227,7 +228,7 @@ void LagWatcher::write_metrics(const tenon_metric_sink& sink) const {
     const std::array<tenon_kv, 3> labels{
         {{str("consumer_group"), str(group)},
          {str("verdict"), str(lag::name_of(verdict))},
-         {str("is_system"), str(is_system_group(group) ? "true" : "false")}}};
+         {str("is_system"), str(proto::is_system_group(group) ? "true" : "false")}}};
     const tenon_metric metric{sizeof metric,
                               TENON_METRIC_GAUGE,
                               str("tenon_consumer_verdict"),

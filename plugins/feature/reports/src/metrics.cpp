@@ -5,6 +5,7 @@
 
 #include "tenon/base/text.h"
 #include "tenon/proto/offset_key.h"
+#include "tenon/proto/topics.h"
 
 #include <algorithm>
 #include <unordered_map>
@@ -140,7 +141,7 @@ void write_pulled(const Inspector& s,
                 {{"topic", topic},
                  {"consumer_group", group},
                  {"is_retry", flag_label(topic.starts_with(kRetryPrefix))},
-                 {"is_system", flag_label(system || is_system_group(group))}});
+                 {"is_system", flag_label(system || proto::is_system_group(group))}});
   }
 }
 
@@ -250,7 +251,7 @@ void write_lag(const Inspector& s,
       {"consumer_group", group},
       {"topic", topic.name},
       {"is_retry", flag_label(topic.name.starts_with(kRetryPrefix))},
-      {"is_system", flag_label(topic.system || is_system_group(group))}};
+      {"is_system", flag_label(topic.system || proto::is_system_group(group))}};
   out.gauge({"rocketmq_consumer_lag_messages", "Messages that the group has not committed."},
             lag.all.count,
             labels);
@@ -288,7 +289,7 @@ void write_members(std::string_view group, const std::vector<Client>& clients, M
                {"language", ascii_lower(language)},
                {"consume_mode", pulls ? "pull" : "push"},
                {"protocol_type", "remoting"},
-               {"is_system", flag_label(is_system_group(group))}});
+               {"is_system", flag_label(proto::is_system_group(group))}});
   }
   out.gauge({"tenon_consumer_subscription_mismatch", "1 if the members subscribe differently."},
             clients.front().has(TENON_CLIENT_MISMATCH),
@@ -302,13 +303,6 @@ void write_members(std::string_view group, const std::vector<Client>& clients, M
 }
 
 }  // namespace
-
-bool is_system_group(std::string_view group) {
-  return group.starts_with("tenon_cli_") || group.starts_with("tenon_bench_") ||
-         group.starts_with("CID_RMQ_SYS_") || group.starts_with("CID_ONS") ||
-         group == "TOOLS_CONSUMER" || group == "SCHEDULE_CONSUMER" ||
-         group == "FILTERSRV_CONSUMER" || group == "SELF_TEST_C_GROUP";
-}
 
 void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sink) {
   MetricWriter out(*sink);
@@ -353,7 +347,7 @@ void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sin
       const auto known = broadcasts.find(group);
       const bool commits = known != broadcasts.end()
                                ? !known->second
-                               : is_system_group(group) || is_expected(s, group, topic.name);
+                               : proto::is_system_group(group) || is_expected(s, group, topic.name);
       // As in the statistics of tools: a running consumer group owes nothing to a topic it has left.
       if (commits && !s.has_left(group, topic.name)) {
         write_lag(s, topic, states, group, queues, entries_left, out);

@@ -33,8 +33,6 @@ Report summary;                                                            // su
 /// Series by topic and consumer group. @param queues  also the lag of each queue
 void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sink);
 
-/// RocketMQ's own groups and those of the tool `tenon`, whose lag is nobody's concern.
-bool is_system_group(std::string_view group);
 Reply unknown_topic(std::string_view topic);
 /// {"brokerName":…,"queueId":…,"topic":…} as the key of a map.
 void queue_key(proto::JsonWriter& w, const Inspector& s, std::string_view topic, std::int32_t id);

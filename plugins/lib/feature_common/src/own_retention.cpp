@@ -51,16 +51,6 @@ std::string attribute_in_force(std::string_view settings, std::string_view key) 
   return value == attribute_of(settings, key, "attributesInForce") ? value : "";
 }
 
-std::string_view group_of_failed(std::string_view topic) noexcept {
-  if (topic.starts_with(proto::kDlqPrefix)) {
-    return topic.substr(proto::kDlqPrefix.size());
-  }
-  // That of POP goes on with a '+' and the topic.
-  return topic.starts_with(proto::kRetryPrefix)
-             ? topic.substr(0, topic.find('+')).substr(proto::kRetryPrefix.size())
-             : std::string_view();
-}
-
 bool may_follow(std::string_view settings) {
   const std::string time = attribute_of(settings, kReserveTime);
   return time != "-1" && time != "0" && !asks_for_retention(settings);
@@ -72,8 +62,8 @@ std::string followed_topic(const Broker& broker,
   if (!proto::holds_failed_messages(topic) || !may_follow(settings)) {
     return {};
   }
-  return attribute_in_force(settings_named(broker, TENON_CONFIG_GROUP, group_of_failed(topic)),
-                            kReserveTopic);
+  return attribute_in_force(
+      settings_named(broker, TENON_CONFIG_GROUP, proto::group_of_failed(topic)), kReserveTopic);
 }
 
 bool has_own_retention(const Broker& broker, std::string_view topic) {

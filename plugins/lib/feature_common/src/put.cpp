@@ -85,11 +85,11 @@ tenon_status set_aside(Broker& broker,
   if (!log.writable()) {
     return TENON_NOT_LEADER;
   }
-  if (!broker.durable_topic(kUndeliverableTopic)) {
+  if (!broker.durable_topic(proto::kUndeliverableTopic)) {
     return TENON_IO;
   }
   proto::MessageRecord m = copy_of(message);
-  m.topic = kUndeliverableTopic;
+  m.topic = proto::kUndeliverableTopic;
   m.prepared_offset = mark;
   m.properties = message.properties;
   const tenon_status status = put_message(log, m).status;

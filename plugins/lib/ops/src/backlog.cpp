@@ -37,7 +37,7 @@ Result<std::set<std::string>> readers_of_topic(Cluster& cluster,
     TENON_TRY(const auto list, proto::decode_group_list(entry.second.body));
     readers.insert(list.groups.begin(), list.groups.end());
   }
-  std::erase_if(readers, is_system_group);
+  std::erase_if(readers, proto::is_system_group);
   return readers;
 }
 

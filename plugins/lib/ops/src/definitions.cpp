@@ -252,7 +252,7 @@ Result<BrokerDefinitions> read_definitions(Cluster& cluster) {
       }
     }
     for (const auto& [name, c] : groups.at(broker).groups) {
-      if (!is_system_group(name)) {
+      if (!proto::is_system_group(name)) {
         has.groups[name] = group_definition(c);
       }
     }

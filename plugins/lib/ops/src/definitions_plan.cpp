@@ -202,7 +202,7 @@ class DefinitionsPlanner {
       take("consumer group " + name, part.value(), changes_);
       has.erase(name);
     }
-    std::erase_if(has, [](const auto& entry) { return is_system_group(entry.first); });
+    std::erase_if(has, [](const auto& entry) { return proto::is_system_group(entry.first); });
     for (const auto& [name, configs] : has) {
       if (options_.delete_groups) {
         TENON_TRY(const Plan part, plan_group_deletion(cluster_, name, false));

@@ -105,7 +105,7 @@ Result<std::vector<Backlog>> topic_backlog(Cluster& cluster,
                                            Row topic,
                                            const std::vector<QueueRange>& closed) {
   std::vector<Backlog> left;
-  if (topic.name == kUndeliverableTopic || topic.name == "TRANS_CHECK_MAX_TIME_TOPIC") {
+  if (topic.name == proto::kUndeliverableTopic || topic.name == "TRANS_CHECK_MAX_TIME_TOPIC") {
     left.push_back({Backlog::Kind::kUndeliverable, topic.total.messages, topic.name});
     return left;
   }

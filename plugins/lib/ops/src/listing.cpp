@@ -188,17 +188,10 @@ void write_row(proto::JsonWriter& out, const Row& row, bool Figure::* applies) {
 
 }  // namespace
 
-bool is_system_group(std::string_view group) {
-  return group.starts_with("tenon_cli_") || group.starts_with("tenon_bench_") ||
-         group.starts_with("CID_RMQ_SYS_") || group.starts_with("CID_ONS") ||
-         group == "TOOLS_CONSUMER" || group == "SCHEDULE_CONSUMER" ||
-         group == "FILTERSRV_CONSUMER" || group == "SELF_TEST_C_GROUP";
-}
-
 bool is_system_topic(std::string_view topic) {
   return proto::is_system_topic(topic) || topic.starts_with(proto::kRetryPrefix) ||
          topic.starts_with(proto::kDlqPrefix) || topic == kJournalTopic ||
-         topic == kUndeliverableTopic || proto::is_bundled_feature_topic(topic);
+         topic == proto::kUndeliverableTopic || proto::is_bundled_feature_topic(topic);
 }
 
 void add_figures(Figures& total, const Figures& more) {
@@ -240,7 +233,7 @@ Result<Page<Row>> list_groups(Cluster& cluster, const ListQuery& query) {
     for (std::size_t i = 0; i < part.root().size(); ++i) {
       const proto::JsonNode node = part.root().at(i);
       Row& row = add_row(rows, broker, node);
-      row.system = is_system_group(row.name);
+      row.system = proto::is_system_group(row.name);
       row.mismatch = row.mismatch || node["mismatch"].present();
       row.duplicate_client_id = row.duplicate_client_id || node["duplicate_client_id"].present();
       row.disabled = row.disabled || node["disabled"].present();

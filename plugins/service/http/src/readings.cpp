@@ -2,6 +2,7 @@
 
 #include "tenon/ops/listing.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/topics.h"
 
 #include <cmath>
 #include <limits>
@@ -32,7 +33,7 @@ class ReadingBuilder {
   }
 
   void add(Scope scope, std::string_view name, const Reading::Row& more) {
-    if (scope == Scope::kTopic ? name.starts_with('%') : ops::is_system_group(name)) {
+    if (scope == Scope::kTopic ? name.starts_with('%') : proto::is_system_group(name)) {
       return;
     }
     Reading::Row& row = reading.rows[{scope, std::string(name)}];

@@ -10,6 +10,7 @@
 #include "tenon/plugin.hpp"
 #include "tenon/proto/codes.h"
 #include "tenon/proto/mirror.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 
@@ -103,7 +104,7 @@ class ArchivePlugin : public OptionKeys {
       return ok();
     }
     for (const auto all = service_->topics.all(); const auto& [name, topic] : *all) {
-      if (feature::group_of_failed(name) == plugin::text(change.name) && topic->archived &&
+      if (proto::group_of_failed(name) == plugin::text(change.name) && topic->archived &&
           !topic->archived->objects.empty() &&
           feature::may_follow(
               feature::settings_named(service_->context.broker, TENON_CONFIG_TOPIC, name))) {
@@ -235,6 +236,9 @@ class ArchivePlugin : public OptionKeys {
         const std::int64_t local_min = std::exchange(out->min_offset, queue.min_offset(*out));
         if (out->min_offset < local_min && !queue.topic->policy.compacted) {
           out->min_phys = 1;  // somewhere before the log, where no new consumer group begins
+        }
+        if (queue.topic->uploads && out->size >= sizeof *out) {
+          out->copied_offset = INT64_MAX;
         }
       }
     }

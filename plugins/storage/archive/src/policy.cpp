@@ -25,8 +25,6 @@ using feature::kReserveTopic;
 
 constexpr std::string_view kCompaction = "COMPACTION";
 constexpr std::string_view kInForce = "attributesInForce";
-/// Where the tool notes which dead letters were resent or discarded.
-constexpr std::string_view kLettersJournal = "TENON_DLQ_JOURNAL";
 
 std::optional<std::int64_t> parse_retention(const std::string& text) {
   if (text.empty() || text == "-1" || text == "0") {
@@ -79,7 +77,7 @@ bool has_lost_policy(const Context& context,
     return parse_retention(retention) != 0;
   }
   // The policy may have come from the topic's consumer group.
-  if (const std::string_view group = feature::group_of_failed(name); !group.empty()) {
+  if (const std::string_view group = proto::group_of_failed(name); !group.empty()) {
     const std::string settings = feature::settings_named(context.broker, TENON_CONFIG_GROUP, group);
     if (settings.empty() || !attribute_of(settings, kReserveTopic).empty()) {
       return true;
@@ -207,7 +205,7 @@ TopicSettings settings_for(const Context& context,
                     (time.empty() || has_lost_policy(context, settings.follows, theirs, archived));
     return settings;
   }
-  if (name == kLettersJournal && settings.policy == Policy{}) {
+  if (name == proto::kLettersJournal && settings.policy == Policy{}) {
     if (const std::int64_t ms = longest_of_dead_letters_ms(context);
         ms > context.broker_retention_ms()) {
       return {{std::max(ms, archived.retention_ms)}, queue_count_of(json)};

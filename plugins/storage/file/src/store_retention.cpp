@@ -23,16 +23,27 @@ constexpr std::uint64_t kHeldWarnNs = 120'000'000'000;  ///< (destroyMapedFileIn
 constexpr std::int64_t kFileTimeMinMs = 1'000'000'000'000;
 constexpr std::int64_t kFileTimeAheadMs = 86'400'000;
 
-/// Used part of the partition in hundredths of a percent: used / (used + usable by this user). Empty if
-/// the file system does not say.
-std::optional<std::uint32_t> disk_use_of(const std::string& path) noexcept {
+struct Partition {
+  std::uint32_t use = 0;    ///< in hundredths of a percent of `bytes`
+  std::uint64_t bytes = 0;  ///< used, or usable by this user
+};
+
+/// Empty if the file system does not say.
+std::optional<Partition> partition_of(const std::string& path) noexcept {
   struct statvfs fs{};
   if (io().statvfs(path.c_str(), &fs) != 0 || fs.f_blocks == 0) {
     return std::nullopt;
   }
   const auto used = static_cast<double>(fs.f_blocks - fs.f_bfree);
   const double whole = used + static_cast<double>(fs.f_bavail);
-  return whole <= 0 ? 10'000 : static_cast<std::uint32_t>(std::ceil(used * 10'000 / whole));
+  return Partition{
+      whole <= 0 ? 10'000 : static_cast<std::uint32_t>(std::ceil(used * 10'000 / whole)),
+      static_cast<std::uint64_t>(whole) * fs.f_frsize};
+}
+
+std::optional<std::uint32_t> disk_use_of(const std::string& path) noexcept {
+  const auto partition = partition_of(path);
+  return partition ? std::optional(partition->use) : std::nullopt;
 }
 
 /// A folder of the log is made with its first file, mostly below the root.
@@ -43,6 +54,7 @@ std::optional<std::uint32_t> log_folder_use(const std::string& folder, const std
 /// How full the disks are that the store lies on.
 struct DiskUse {
   std::uint32_t whole = 0;  ///< of the fuller one of root and log, as far as known
+  std::uint64_t bytes = 0;  ///< the size of that one
   bool known = true;
   /// Folders that get no new file of the log above a limit: see full_folders().
   std::vector<std::uint32_t> folders{};
@@ -61,17 +73,18 @@ struct DiskUse {
 /// A log folder is made with its first file.
 DiskUse measure_disks(const Options& o) {
   DiskUse use;
-  std::uint32_t log = 10'000;
+  Partition log{10'000};
   for (const std::string& folder : o.log_folders.growing) {
-    const auto found =
-        ::access(folder.c_str(), F_OK) == 0 ? disk_use_of(folder) : std::optional<std::uint32_t>(0);
+    const auto found = ::access(folder.c_str(), F_OK) == 0 ? partition_of(folder) : Partition{};
     use.known = use.known && found;
-    use.folders.push_back(found.value_or(0));
-    log = std::min(log, use.folders.back());
+    use.folders.push_back(found.value_or(Partition{}).use);
+    log = std::ranges::min(found.value_or(Partition{}), log, {}, &Partition::use);
   }
-  const auto root = disk_use_of(o.root);
+  const auto root = partition_of(o.root);
   use.known = use.known && root;
-  use.whole = std::max(root.value_or(0), log);
+  const Partition fuller = std::ranges::max(root.value_or(Partition{}), log, {}, &Partition::use);
+  use.whole = fuller.use;
+  use.bytes = fuller.bytes;
   return use;
 }
 
@@ -189,13 +202,11 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
     // Trap: the minimum moves first, so that no new reader starts in a file that goes.
     log_.set_min(base + log_.file_bytes());
     if (early) {  // its messages are gone with that, whether or not the name goes in this round
-      host_.log(
-          LogLevel::kWarn,
-          "log file deleted before its time, read or not, as the disk is too full; make room, "
-          "or set retention.clean_forcibly = false to refuse messages instead file={} "
-          "forced=true disk_force_pct={}",
-          path,
-          p.disk_force_pct);
+      host_.log(LogLevel::kInfo,
+                "log file deleted before its time, as the disk is short of room file={} "
+                "forced=true disk_force_pct={}",
+                path,
+                p.disk_force_pct);
     }
     // Checksums that outlive their segment would say that it was lost. Room matters more than that.
     integrity_.sums().remove_below(log_.min());
@@ -304,6 +315,7 @@ tenon_status Store::retention(const tenon_retention* p,
   report_held(log_.files().reap());
   result.min_phys = log_.min();
   result.disk_pct_x100 = use.whole;
+  result.disk_bytes = use.bytes;
   result.health = health();
   result.size = std::min<std::uint32_t>(r->size, sizeof result);
   std::memcpy(r, &result, result.size);

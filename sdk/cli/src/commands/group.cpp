@@ -52,7 +52,7 @@ int list_groups(const Context& context, const GroupOptions& options) {
     groups.insert(table.groups.begin(), table.groups.end());
   }
   if (!options.all && !context.json) {
-    std::erase_if(groups, [](const auto& entry) { return ops::is_system_group(entry.first); });
+    std::erase_if(groups, [](const auto& entry) { return proto::is_system_group(entry.first); });
   }
   std::map<std::string, ops::Row> rows;
   for (const ops::Row& row : listed.rows) {

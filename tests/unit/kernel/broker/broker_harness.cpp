@@ -211,7 +211,7 @@ BrokerConfig test_config(const std::filesystem::path& root) {
   fit_to_machine(config, 2, std::uint64_t{1} << 30);
   // Neither the disk of the machine nor the age of a recorded folder decides what a test sees.
   config.retention.file_reserved_hours = 87'600;
-  config.retention.clean_forcibly = false;
+  config.retention.clean_forcibly = config::OptionalFlag::kFalse;
   config.retention.disk_full_pct = 100;
   return config;
 }

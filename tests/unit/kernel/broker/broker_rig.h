@@ -71,6 +71,7 @@ struct Rig {
   CheckPolicy check_policy{};
   NameServers name_servers{config};
   const std::atomic<bool> has_address{true};
+  Retention retention{config, *log, {topics, groups, offsets, consumers}, clock};
   Features features{{config,
                      clock,
                      has_address,
@@ -86,15 +87,24 @@ struct Rig {
                      pulls,
                      check_policy,
                      consumers,
-                     name_servers}};
+                     name_servers,
+                     retention.losses()}};
   std::unique_ptr<net::IoPool> pool = net::IoPool::start({.threads = 1}).value();
   std::unique_ptr<net::ReverseCalls> calls = net::ReverseCalls::create();
-  Retention retention{config.retention, clock};
   LiveConfig live{config, clock};
   OffsetCheck offset_check{*log, topics, groups, offsets, config.store_root};
   Findings findings{clock};
-  RoleDeps deps{
-      config, clock, *log, topics, groups, offsets, locks, features, offset_check, findings};
+  RoleDeps deps{config,
+                clock,
+                *log,
+                topics,
+                groups,
+                offsets,
+                locks,
+                features,
+                offset_check,
+                findings,
+                retention};
   LoneMaster role{deps};
   OtherBrokers others{};
   std::function<Result<std::string>(std::string_view)> reload{};

@@ -1,6 +1,6 @@
 // When the storage is asked to delete, and what a full disk answers (spec: store §10.3, §11.1;
 // broker §15.3).
-#include "log/retention.h"
+#include "retention/retention.h"
 
 #include "../../../../plugins/storage/file/src/base/io.h"
 #include "../../../support/wait_until.h"

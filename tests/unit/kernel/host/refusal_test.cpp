@@ -103,7 +103,7 @@ TEST_SUITE("host/refusal") {
     CHECK(begins(refusal(test::plugin_file("test.host.wrongmagic")).detail,
                  "tenon_plugin_entry has the wrong magic; rebuild the plug-in"));
     CHECK(begins(refusal(test::plugin_file("test.host.wrongmajor")).detail,
-                 "built for ABI 2.7, this host speaks 1.7; rebuild the plug-in"));
+                 "built for ABI 2.8, this host speaks 1.8; rebuild the plug-in"));
     CHECK(begins(refusal(test::plugin_file("test.host.shortentry")).detail,
                  "entry truncated: 24 bytes"));
     CHECK(refusal(test::plugin_file("test.host.wrongmajor")).code == Errc::kIncompatible);
@@ -119,7 +119,7 @@ TEST_SUITE("host/refusal") {
     const tenon_plugin* made = nullptr;
     tenon::plugin::ErrorText error;
     CHECK(factory.create("test.services", &host, &made, error.raw()) == TENON_INCOMPATIBLE);
-    CHECK(error.text() == "built for ABI 1.7, but the host has only 1.6; upgrade the host");
+    CHECK(error.text() == "built for ABI 1.8, but the host has only 1.7; upgrade the host");
     CHECK(made == nullptr);
   }
 

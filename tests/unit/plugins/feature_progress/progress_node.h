@@ -21,6 +21,7 @@
 #include "tenon/feature/put.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/topics.h"
 
 #include <doctest/doctest.h>
 
@@ -42,9 +43,9 @@ namespace fs = std::filesystem;
 using feature::delay_mark;
 using feature::encode_timer_check;
 using feature::kOpTopic;
-using feature::kUndeliverableTopic;
 using proto::kHalfTopic;
 using proto::kTimerTopic;
+using proto::kUndeliverableTopic;
 using record::QueueSlice;
 using record::Records;
 using tenon::test::wait_until;

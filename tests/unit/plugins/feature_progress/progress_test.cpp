@@ -2,6 +2,8 @@
 // what is done, whatever the saved and adopted positions say.
 #include "progress_node.h"
 
+#include "tenon/proto/topics.h"
+
 namespace tenon::broker::test::progress {
 
 TEST_SUITE("broker/progress") {
@@ -449,7 +451,7 @@ TEST_SUITE("broker/progress") {
     const Folder store = new_folder();
     Folder killed;
     const auto aside = [](const Node& node) {
-      Bodies all = node.bodies(kUndeliverableTopic);
+      Bodies all = node.bodies(proto::kUndeliverableTopic);
       std::ranges::sort(all);
       return all;
     };
@@ -477,7 +479,7 @@ TEST_SUITE("broker/progress") {
     node.promote();
     node.progress_at_end();
     CHECK(aside(node) == expected);
-    CHECK(node.topics.find(kUndeliverableTopic) != nullptr);
+    CHECK(node.topics.find(proto::kUndeliverableTopic) != nullptr);
   }
 
   TEST_CASE("progress that is none is refused with the reason, lines of later versions are not") {

@@ -216,6 +216,7 @@ struct Feature {
     TENON_BIND_OPTIONAL(holds);
     TENON_BIND_OPTIONAL(check_group);
     TENON_BIND_OPTIONAL(amend_attributes);
+    TENON_BIND_OPTIONAL(relieve);
     return t;
   }
 };

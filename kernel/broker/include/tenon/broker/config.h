@@ -5,6 +5,7 @@
 #include "tenon/base/live.h"
 #include "tenon/base/result.h"
 #include "tenon/broker/live_addresses.h"
+#include "tenon/config/optional_flag.h"
 #include "tenon/tls/options.h"
 
 #include <cstddef>
@@ -23,10 +24,13 @@ struct RetentionConfig {
   Live<std::uint32_t> delete_files_max{10};    ///< [deleteFileBatchMax] in one round
   std::int64_t round_ms = 10'000;              ///< [cleanResourceInterval]
   Live<std::uint32_t> disk_clean_pct{75};      ///< [diskMaxUsedSpaceRatio]
-  Live<bool> clean_forcibly{true};             ///< [cleanFileForciblyEnable]
-  Live<std::uint32_t> disk_force_pct{85};      ///< [diskSpaceCleanForciblyRatio]
-  Live<std::uint32_t> disk_full_pct{90};       ///< [diskSpaceWarningLevelRatio] 100 = off
+  /// [cleanFileForciblyEnable] Which unexpired files go above disk_force_pct: all, none, or if it is
+  /// unset those that are consumed.
+  Live<config::OptionalFlag> clean_forcibly{};
+  Live<std::uint32_t> disk_force_pct{85};  ///< [diskSpaceCleanForciblyRatio]
+  Live<std::uint32_t> disk_full_pct{90};   ///< [diskSpaceWarningLevelRatio] 100 = off
 
+  Live<bool> keep_unconsumed{true};               ///< beyond their age
   Live<std::int64_t> waiting_reserved_hours{72};  ///< age of a log file that a feature holds
 };
 

@@ -23,6 +23,9 @@ std::string quote_text(std::string_view text);
 /// A value in a line of key=value pairs: as it is if it is one plain word, otherwise quoted.
 std::string quote_if_needed(std::string_view text);
 
+/// One word of a suggested command: as it is if no shell reads more into it, otherwise quoted.
+std::string quote_for_shell(std::string_view text);
+
 /// A client's text for a log line or a remark: on one line, and cut if it is long.
 std::string excerpt(std::string_view text, std::size_t max_bytes = 160);
 

@@ -6,13 +6,14 @@
 
 #include <atomic>
 #include <concepts>
+#include <type_traits>
 
 namespace tenon {
 
-/// T is a number or a truth value. Reading costs what reading a T costs. Thread: any for get() and
+/// T is a number, a truth value or an enumeration. Reading costs what reading a T costs. Thread: any for get() and
 /// set(); copies, assignment and plain() before other threads know it.
 template <class T>
-  requires std::integral<T>
+  requires std::integral<T> || std::is_enum_v<T>
 class Live {
  public:
   constexpr explicit Live(T value = T{}) noexcept

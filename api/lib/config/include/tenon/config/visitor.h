@@ -12,6 +12,7 @@
 #pragma once
 
 #include "tenon/base/live.h"
+#include "tenon/config/optional_flag.h"
 #include "tenon/config/slot.h"
 
 #include <cstdint>
@@ -29,6 +30,7 @@ namespace tenon::config {
 
 /// Where a value lives. Its content is the default before reading.
 using ValueRef = std::variant<bool*,
+                              OptionalFlag*,
                               std::uint16_t*,
                               std::int32_t*,
                               std::uint32_t*,
@@ -41,8 +43,11 @@ using ValueRef = std::variant<bool*,
                               std::vector<std::int64_t>*>;
 
 /// Where a value lives that may change while the program runs.
-using LiveRef =
-    std::variant<Live<bool>*, Live<std::int32_t>*, Live<std::uint32_t>*, Live<std::int64_t>*>;
+using LiveRef = std::variant<Live<bool>*,
+                             Live<OptionalFlag>*,
+                             Live<std::int32_t>*,
+                             Live<std::uint32_t>*,
+                             Live<std::int64_t>*>;
 
 /// What is said about a key. Texts are literals.
 struct KeyInfo {

@@ -25,10 +25,35 @@ inline constexpr std::string_view kTimerTopic = "rmq_sys_wheel_timer";
 inline constexpr std::string_view kHalfTopic = "RMQ_SYS_TRANS_HALF_TOPIC";
 inline constexpr std::string_view kRetryPrefix = "%RETRY%";
 inline constexpr std::string_view kDlqPrefix = "%DLQ%";
+/// Holds the waiting messages and dead letters that cannot enter their own topic.
+inline constexpr std::string_view kUndeliverableTopic = "TENON_UNDELIVERABLE";
+/// The offset of this consumer group stands behind the dead letters that are dealt with.
+inline constexpr std::string_view kLettersGroup = "tenon_cli_dlq";
+/// Names the dead letters behind that offset that are dealt with too.
+inline constexpr std::string_view kLettersJournal = "TENON_DLQ_JOURNAL";
 
 /// A retry or dead-letter topic.
 constexpr bool holds_failed_messages(std::string_view name) noexcept {
   return name.starts_with(kRetryPrefix) || name.starts_with(kDlqPrefix);
+}
+
+/// The consumer group of a retry or dead-letter topic; empty for other topics.
+constexpr std::string_view group_of_failed(std::string_view topic) noexcept {
+  if (topic.starts_with(kDlqPrefix)) {
+    return topic.substr(kDlqPrefix.size());
+  }
+  // That of POP goes on with a '+' and the topic.
+  return topic.starts_with(kRetryPrefix)
+             ? topic.substr(0, topic.find('+')).substr(kRetryPrefix.size())
+             : std::string_view();
+}
+
+/// A consumer group of the brokers or of their tools.
+constexpr bool is_system_group(std::string_view group) noexcept {
+  return group.starts_with("tenon_cli_") || group.starts_with("tenon_bench_") ||
+         group.starts_with("CID_RMQ_SYS_") || group.starts_with("CID_ONS") ||
+         group == "TOOLS_CONSUMER" || group == "SCHEDULE_CONSUMER" ||
+         group == "FILTERSRV_CONSUMER" || group == "SELF_TEST_C_GROUP";
 }
 
 /// One of kSystemTopics, or of the names that 5.x keeps for itself. Thread: any.

@@ -33,8 +33,6 @@ std::string attribute_of(std::string_view settings,
 /// Of a guarded attribute; empty unless it is in force.
 std::string attribute_in_force(std::string_view settings, std::string_view key);
 
-/// The consumer group of a retry or dead-letter topic; empty for other topics.
-std::string_view group_of_failed(std::string_view topic) noexcept;
 /// Whether a topic's own attributes leave its retention open.
 bool may_follow(std::string_view settings);
 /// The topic whose retention this one follows; empty if there is none.

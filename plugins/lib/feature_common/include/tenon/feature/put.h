@@ -3,6 +3,7 @@
 
 #include "tenon/feature/broker.h"
 #include "tenon/proto/message.h"
+#include "tenon/proto/topics.h"
 #include "tenon/record/convert.h"
 
 #include <cstdint>
@@ -12,9 +13,6 @@
 namespace tenon::feature {
 
 using record::to_record;
-
-/// Holds delayed, scheduled and half messages that can never enter the topic they name in REAL_TOPIC.
-inline constexpr std::string_view kUndeliverableTopic = "TENON_UNDELIVERABLE";
 
 /// Appends one message to m.topic, which need not be in the table. Offsets and store time of `m` are
 /// ignored. Blocks while others append. @param flags  TENON_APPEND_...
@@ -37,7 +35,7 @@ bool append_if_room(std::string& properties, std::string_view name, std::string_
 /// @return why it cannot go there; empty if it can
 std::string_view restore_real_topic(proto::MessageRecord& m) noexcept;
 
-/// Puts a copy into kUndeliverableTopic and logs it. One that even that topic refuses for good is only
+/// Puts a copy into proto::kUndeliverableTopic and logs it. One that even that topic refuses for good is only
 /// logged. Thread: one that may block on the disk.
 /// @param mark  prepared offset of the copy
 /// @return negative: nothing happened, try again later

@@ -14,9 +14,6 @@
 
 namespace tenon::ops {
 
-/// RocketMQ's own groups and those of the tool.
-bool is_system_group(std::string_view group);
-inline constexpr std::string_view kUndeliverableTopic = "TENON_UNDELIVERABLE";
 /// Those that brokers make, apart from those that are named after a cluster or a broker group.
 bool is_system_topic(std::string_view topic);
 

@@ -1,0 +1,169 @@
+#include "retention/backlogs.h"
+
+#include <algorithm>
+
+namespace tenon::broker {
+
+/// Leaves out those that are empty, or that a wrapper keeps by a retention of their own.
+std::vector<Backlogs::Queue> Backlogs::queues_of(const std::string& topic) const {
+  const TopicPtr known = readers_.topics.find(topic);
+  const std::uint32_t count = known != nullptr ? known->queue_count() : 1;
+  std::vector<Queue> queues;
+  for (std::uint32_t id = 0; id < count; ++id) {
+    const tenon_queue handle = log_.find_queue(topic, id);
+    const tenon_queue_bounds bounds = log_.bounds(handle);
+    if (bounds.min_offset < bounds.max_offset && bounds.copied_offset != INT64_MAX) {
+      queues.push_back({topic, id, handle, bounds});
+    }
+  }
+  return queues;
+}
+
+void Backlogs::review(std::int64_t expired_ms) {
+  expired_ms_ = expired_ms;
+  queues_.clear();
+  if (!log_.is_replica()) {
+    readers_.note_subscribed_topics();
+  }
+  const Presences before = std::exchange(presences_, {});
+  for (const std::string& topic : readers_.consumable_topics()) {
+    std::vector<Queue> queues = queues_of(topic);
+    const std::vector<Reader> readers = queues.empty() ? std::vector<Reader>() : readers_.of(topic);
+    for (const Reader& reader : readers) {
+      claim(reader, queues, before);
+    }
+    const bool is_unsubscribed = readers.empty() && !readers_.was_subscribed(topic);
+    for (Queue& queue : queues) {
+      queue.unsubscribed.from = is_unsubscribed ? 0 : INT64_MAX;
+      queues_.push_back(std::move(queue));
+    }
+  }
+}
+
+/// In a queue without an offset a group stands where its last pull has ended, or else at the beginning.
+/// That is a guess, so such queues decide only if the others are consumed.
+void Backlogs::claim(const Reader& reader, std::vector<Queue>& queues, const Presences& before) {
+  Unread committed;
+  Unread guessed;
+  for (Queue& queue : queues) {
+    queue.has_group = queue.has_group || !reader.of_dead_letters;
+    const auto id = static_cast<std::int32_t>(queue.id);
+    const auto found = reader.offsets.find(id);
+    const bool has_offset = found != reader.offsets.end();
+    const std::int64_t from =
+        has_offset ? found->second
+                   : readers_.offsets.positions().find({reader.group, queue.topic, id}).next_offset;
+    if (from < queue.bounds.max_offset) {
+      (has_offset ? committed : guessed).emplace_back(&queue, std::max<std::int64_t>(from, 0));
+    }
+  }
+  if (committed.empty() && guessed.empty()) {
+    return;
+  }
+  Claim Queue::* kind = &Queue::dead_letters;
+  if (!reader.of_dead_letters) {
+    const bool abandoned = has_abandoned(reader, committed.empty() ? guessed : committed, before);
+    kind = abandoned ? &Queue::abandoned : &Queue::wanted;
+  }
+  committed.insert(committed.end(), guessed.begin(), guessed.end());
+  for (const auto& [queue, from] : committed) {
+    if (from < (queue->*kind).from) {
+      queue->*kind = {from, reader.group};
+    }
+  }
+}
+
+/// Members get as long to return as a silent client stays connected. A group whose offset has fallen
+/// behind the log has had that time already, before a restart or under another master.
+bool Backlogs::has_abandoned(const Reader& reader, const Unread& unread, const Presences& before) {
+  if (log_.is_replica()) {
+    return false;
+  }
+  const std::string& topic = unread.front().first->topic;
+  const auto last = before.find({reader.group, topic});
+  const bool is_new = last == before.end();
+  Presence& now = presences_[{reader.group, topic}] = {reader.offsets};
+  const Consumers& consumers = readers_.consumers;
+  // Some clients commit and send no heartbeat.
+  if ((!is_new && last->second.offsets != reader.offsets) ||
+      (consumers.pull_view(reader.group, topic).online &&
+       !consumers.has_left(reader.group, topic))) {
+    return false;
+  }
+  const auto is_gone = [](const auto& one) { return one.second < one.first->bounds.min_offset; };
+  const bool is_overtaken = std::ranges::any_of(unread, is_gone);
+  const std::int64_t now_ms = steady_ms(clock_);
+  const std::int64_t returned_by_ms = now_ms - config_.channel_expired_ms;
+  if (is_new) {
+    now.absent_since_ms = is_overtaken ? returned_by_ms : now_ms;
+  } else {
+    now.absent_since_ms = last->second.absent_since_ms.value_or(now_ms);
+  }
+  const auto is_old = [this](const auto& one) { return has_expired(*one.first, one.second); };
+  return now.absent_since_ms <= returned_by_ms &&
+         (is_overtaken || std::ranges::any_of(unread, is_old));
+}
+
+bool Backlogs::has_expired(const Queue& queue, std::int64_t offset) const {
+  std::int64_t stored_ms = 0;
+  return log_.time_of(queue.handle, offset, &stored_ms) >= 0 && stored_ms <= expired_ms_;
+}
+
+std::int64_t Backlogs::first_unexpired(const Queue& queue, std::int64_t from) const {
+  // Trap: the search takes a record that it cannot read for an old one.
+  std::int64_t found = 0;
+  const bool skips =
+      has_expired(queue, from) &&
+      log_.offset_by_time(queue.handle, expired_ms_ + 1, TENON_BOUNDARY_LOWER, &found) >= 0 &&
+      found > from && has_expired(queue, found - 1);
+  return skips ? found : from;
+}
+
+std::optional<Backlog> Backlogs::backlog_of(const Queue& queue, Pressure pressure) const {
+  using enum LogHold::Kind;
+  const tenon_queue_bounds& bounds = queue.bounds;
+  std::optional<Backlog> first;
+  const auto take = [&](LogHold::Kind kind, const Claim& claim, bool also_expired) {
+    std::int64_t from = std::max(claim.from, bounds.min_offset);
+    const std::int64_t end = first ? first->from : bounds.max_offset;
+    if (from < end && !(also_expired && config_.retention.keep_unconsumed)) {
+      from = first_unexpired(queue, from);
+    }
+    if (from < end) {
+      first = {{kind, TENON_NO_LIMIT, queue.topic, claim.group}, queue.id, from};
+    }
+  };
+  take(kGroup, queue.wanted, true);
+  if (pressure != Pressure::kForce) {
+    take(kGroup, queue.abandoned, pressure == Pressure::kNone);
+  }
+  if (pressure != Pressure::kForce || !queue.has_group) {
+    take(kDeadLetters, queue.dead_letters, pressure == Pressure::kNone);
+  }
+  take(kUnsubscribed, queue.unsubscribed, false);
+  if (!first) {
+    return first;
+  }
+  first->is_copied = first->from < bounds.copied_offset;
+  if (const auto from = std::max(first->from, bounds.copied_offset); from < bounds.max_offset) {
+    record::QueueSlice slice;  // a queue that cannot be read needs the whole log
+    first->hold.phys = read_entries(log_, queue.handle, from, slice) ? slice.entries[0].phys : 0;
+  }
+  if (first->hold.kind == kDeadLetters && !queue.has_group && !first->is_copied) {
+    first->flags = TENON_BACKLOG_DEAD_LETTERS;
+    first->from = std::max(queue.dead_letters.from, bounds.min_offset);
+  }
+  return first;
+}
+
+std::vector<Backlog> Backlogs::under(Pressure pressure) const {
+  std::vector<Backlog> all;
+  for (const Queue& queue : queues_) {
+    if (auto backlog = backlog_of(queue, pressure)) {
+      all.push_back(*std::move(backlog));
+    }
+  }
+  return all;
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,159 @@
+#include "retention/losses.h"
+
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <mutex>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::int64_t kLossReportedMs = 86'400'000;
+constexpr auto kAtSync = Offsets::Keep::kAtSync;
+
+}  // namespace
+
+bool Losses::counts() const {
+  return !log_.is_replica() && !log_.lacks_records();
+}
+
+void Losses::begin() {
+  const std::scoped_lock lock(mutex_);
+  if (counts() && readers_.offsets.note(Note::kCounting, {}) < 0) {
+    for (const std::string& topic : readers_.consumable_topics()) {
+      take_new(topic);
+    }
+    readers_.offsets.set_note(Note::kCounting, {}, 1, kAtSync);
+  }
+}
+
+Losses::Counts Losses::take_new(const std::string& topic) {
+  struct Gone {
+    std::int64_t from = 0;
+    std::int64_t to = 0;
+    bool was_unread = false;
+  };
+  std::map<std::int32_t, Gone> queues;
+  Counts lost;
+  for (const Reader& reader : readers_.of(topic)) {
+    for (const auto& [id, offset] : reader.offsets) {
+      const auto [entry, is_first] = queues.try_emplace(id);
+      Gone& gone = entry->second;
+      if (is_first) {
+        gone.from = readers_.offsets.note(Note::kCounted, {{}, topic, id});
+        gone.to = log_.bounds(log_.find_queue(topic, static_cast<std::uint32_t>(id))).min_offset;
+      }
+      if (const auto count = gone.to - std::max({offset, gone.from, std::int64_t{0}}); count > 0) {
+        lost[reader.group] += count;
+        gone.was_unread = true;
+      }
+    }
+  }
+  for (const auto& [id, gone] : queues) {
+    if (gone.was_unread) {
+      readers_.offsets.set_note(Note::kCounted, {{}, topic, id}, gone.to, kAtSync);
+    }
+  }
+  return lost;
+}
+
+void Losses::count(const std::string& topic) {
+  const std::scoped_lock lock(mutex_);
+  if (counts() && readers_.offsets.note(Note::kCounting, {}) > 0) {
+    for (const auto& [group, count] : take_new(topic)) {
+      add_locked(group, topic, count);
+    }
+  }
+}
+
+void Losses::count_all() {
+  for (const std::string& topic : readers_.consumable_topics()) {
+    count(topic);
+  }
+  std::unique_lock lock(mutex_);
+  const auto unlogged = std::exchange(unlogged_, {});
+  lock.unlock();
+  for (const auto& [names, count] : unlogged) {
+    log_warn("broker",
+             "retention has overtaken a consumer group group={} topic={} missed={}",
+             quote_text(excerpt(names.first)),
+             quote_if_needed(excerpt(names.second)),
+             count);
+  }
+  if (const auto stored = unlogged.empty() ? ok() : readers_.offsets.sync(); !stored) {
+    log_warn("broker", "these counts are not stored yet reason=\"{}\"", stored.error().detail);
+  }
+}
+
+void Losses::count_for(const GroupQueue& queue) {
+  const std::int64_t committed = readers_.offsets.query(queue.group, queue.topic, queue.queue_id);
+  const tenon_queue handle =
+      log_.find_queue(queue.topic, static_cast<std::uint32_t>(queue.queue_id));
+  const std::int64_t oldest = log_.bounds(handle).min_offset;
+  if (committed >= 0 && committed < oldest && !readers_.topics.is_system(queue.topic) &&
+      readers_.offsets.note(Note::kCounted, {{}, queue.topic, queue.queue_id}) < oldest) {
+    count(std::string(queue.topic));
+  }
+}
+
+void Losses::add(std::string_view group, std::string_view topic, std::int64_t count) {
+  if (const std::scoped_lock lock(mutex_); count > 0 && !log_.is_replica()) {
+    add_locked(group, topic, count);
+  }
+}
+
+void Losses::add_locked(std::string_view group, std::string_view topic, std::int64_t count) {
+  Offsets& offsets = readers_.offsets;
+  const std::int64_t before = std::max<std::int64_t>(offsets.note(Note::kLost, {group, topic}), 0);
+  offsets.set_note(Note::kLost, {group, topic}, before + count, kAtSync);
+  offsets.set_note(Note::kLostAt, {group, topic}, clock_.wall_ms(), kAtSync);
+  unlogged_[{std::string(group), std::string(topic)}] += count;
+}
+
+std::vector<Losses::Row> Losses::rows(std::optional<std::string_view> group) {
+  Offsets& offsets = readers_.offsets;
+  for (const std::string& topic : group ? offsets.topics_of(*group) : std::set<std::string>()) {
+    for (const auto& [id, offset] : offsets.queues_of(*group, topic)) {
+      count_for({*group, topic, id});
+    }
+  }
+  std::vector<Row> found;
+  offsets.revise_notes(Note::kLost, kAtSync, [&](const GroupQueue& of, std::int64_t count) {
+    if (group.value_or(of.group) == of.group) {
+      found.push_back(
+          {std::string(of.group), std::string(of.topic), count, offsets.note(Note::kLostAt, of)});
+    }
+    return count;
+  });
+  return found;
+}
+
+void Losses::list_findings(std::vector<Finding>& out) {
+  std::vector<Row> recent = log_.is_replica() ? std::vector<Row>() : rows(std::nullopt);
+  std::erase_if(recent,
+                [&](const Row& row) { return clock_.wall_ms() - row.last_ms > kLossReportedMs; });
+  if (recent.empty()) {
+    return;
+  }
+  const Row& most = *std::ranges::max_element(recent, {}, &Row::count);
+  std::string cause =
+      most.group.empty()
+          ? fmt::format("{} waiting messages of topic {} were deleted", most.count, most.topic)
+          : fmt::format("{} messages of topic {} were deleted before consumer group {} had them",
+                        most.count,
+                        excerpt(most.topic),
+                        excerpt(most.group));
+  if (recent.size() > 1) {
+    cause += fmt::format("; {} more pairs of consumer group and topic have lost some",
+                         recent.size() - 1);
+  }
+  out.push_back({.id = "unconsumed_deleted",
+                 .cause = std::move(cause),
+                 .remedy = "tell the application's owner, or delete a consumer group that is not "
+                           "needed with its offsets; this finding ends a day after the last loss"});
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,185 @@
+#include "retention/outlook.h"
+
+#include "tenon/base/escape.h"
+#include "tenon/proto/topics.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <mutex>
+
+namespace tenon::broker {
+namespace {
+
+using config::OptionalFlag;
+
+constexpr std::int64_t kGrowthWindowMs = 3'600'000;
+/// A hold that takes this part of the room within the window has all of it within 20 hours.
+constexpr double kGrowthShare = 0.05;
+constexpr double kHeldMinPct = 5;
+/// So many rounds leave the features the time to move a few messages out of the way.
+constexpr std::int64_t kReliefRounds = 5;
+constexpr std::int64_t kDiskMarginPct = 5;
+
+std::string holder_text(const LogHold& hold) {
+  switch (hold.kind) {
+    case LogHold::Kind::kGroup:
+      return fmt::format(
+          "consumer group {} has not consumed topic {}", excerpt(hold.group), excerpt(hold.topic));
+    case LogHold::Kind::kUnsubscribed:
+      return fmt::format("nobody has subscribed topic {}", excerpt(hold.topic));
+    case LogHold::Kind::kDeadLetters:
+      return fmt::format("dead letters are pending in topic {}", excerpt(hold.topic));
+    case LogHold::Kind::kWaiting:
+      break;
+  }
+  return fmt::format("messages wait in topic {}", excerpt(hold.topic));
+}
+
+std::string ways_to_let_go(const LogHold& hold) {
+  const std::string group = quote_for_shell(hold.group);
+  const std::string topic = quote_for_shell(hold.topic);
+  if (hold.kind == LogHold::Kind::kGroup) {
+    return fmt::format(
+        "let it consume, or add space; to give its messages up, run tenon group reset-offset {0} "
+        "--topic {1} --to-end, or tenon group delete {0} --with-offsets",
+        group,
+        topic);
+  }
+  if (hold.kind == LogHold::Kind::kUnsubscribed) {
+    return fmt::format(
+        "start its consumer, or add space; to give its messages up, run tenon topic create {0} "
+        "--retention 1m, or tenon topic delete {0}",
+        topic);
+  }
+  if (hold.kind == LogHold::Kind::kDeadLetters && !hold.group.empty()) {
+    return fmt::format(
+        "add space, or run tenon dlq resend {0} --all; to give them up, run tenon dlq discard {0} "
+        "--all",
+        group);
+  }
+  return "add space, or wait until they are delivered; tenon waiting lists and recalls them";
+}
+
+std::string time_text(std::int64_t ms) {
+  const std::int64_t minutes = std::max<std::int64_t>(ms / 60'000, 1);
+  return minutes < 120 ? fmt::format("{} min", minutes) : fmt::format("{} h", minutes / 60);
+}
+
+}  // namespace
+
+DiskOutlook::Sample DiskOutlook::add_sample(Sample now) {
+  while (!samples_.empty() && samples_.back().held_bytes >= now.held_bytes) {
+    samples_.pop_back();
+  }
+  samples_.push_back(now);
+  while (samples_.front().ms < now.ms - kGrowthWindowMs) {
+    samples_.pop_front();
+  }
+  return samples_.front();
+}
+
+bool DiskOutlook::review(const LogHold& hold, const tenon_retention_result& disk) {
+  const tenon_log_bounds log = log_.log_bounds();
+  const std::uint64_t segment = std::max<std::uint64_t>(log_.info().segment_bytes, 1);
+  const std::uint64_t from = std::clamp(hold.phys, log.min_phys, log.end);
+  const std::uint64_t kept_from = std::max(from / segment * segment, log.min_phys);
+  const auto pct = [&](std::uint64_t bytes) {
+    return disk.disk_bytes == 0
+               ? 0
+               : 100.0 * static_cast<double>(bytes) / static_cast<double>(disk.disk_bytes);
+  };
+  const OptionalFlag forcibly = config_.clean_forcibly;
+  const std::scoped_lock lock(mutex_);
+  seen_ = {hold,
+           pct(log.end - from),
+           forcibly == OptionalFlag::kUnset ? pct(kept_from - log.min_phys) : 0,
+           pct(log.end - log.min_phys)};
+
+  const Sample now{steady_ms(clock_), log.end - from};
+  const Sample least = add_sample(now);
+  const double kept_pct = disk.disk_pct_x100 / 100.0 - seen_.deletable_pct;
+  const double room_pct = std::max(config_.disk_full_pct - kept_pct, 0.0);
+  const double grown_pct = pct(now.held_bytes - least.held_bytes);
+  const bool grows = grown_pct > kGrowthShare * room_pct;
+  if (grows) {
+    seen_.full_in_ms =
+        static_cast<std::int64_t>(static_cast<double>(now.ms - least.ms) * room_pct / grown_pct);
+  }
+  const bool is_large = kept_pct > config_.disk_clean_pct && seen_.held_pct >= kHeldMinPct;
+  const bool threatens =
+      forcibly != OptionalFlag::kTrue && kept_from + segment <= log.end && (grows || is_large);
+  threatens_since_ms_ =
+      threatens ? std::optional(threatens_since_ms_.value_or(now.ms)) : std::nullopt;
+  threat_lasts_ =
+      threatens_since_ms_ && now.ms - *threatens_since_ms_ >= kReliefRounds * config_.round_ms;
+  return threatens;
+}
+
+std::int64_t DiskOutlook::used_pct() const {
+  const tenon_disk_use use = log_.disk_use();
+  return std::max({use.log_pct, use.queues_pct, use.index_pct});
+}
+
+Finding DiskOutlook::hold_finding(bool is_full) const {
+  std::string cause = fmt::format(
+      "{}, which keeps {:.0f}% of the disk in use", holder_text(seen_.hold), seen_.held_pct);
+  if (!is_full && seen_.full_in_ms) {
+    cause += fmt::format("; at this rate the disk is full in {}", time_text(*seen_.full_in_ms));
+  }
+  return {Severity::kWarning, "log_held", std::move(cause), ways_to_let_go(seen_.hold)};
+}
+
+void DiskOutlook::list_findings(std::vector<Finding>& out) const {
+  const bool is_full = (log_.log_bounds().health & TENON_HEALTH_DISK_FULL) != 0;
+  const std::int64_t used = used_pct();
+  const std::int64_t full_pct = config_.disk_full_pct.get();
+  const OptionalFlag forcibly = config_.clean_forcibly;
+  const std::int64_t limit_pct = forcibly == OptionalFlag::kFalse
+                                     ? full_pct
+                                     : std::min<std::int64_t>(config_.disk_force_pct, full_pct);
+  const bool forces_first = forcibly == OptionalFlag::kTrue && limit_pct < full_pct;
+  const std::string_view effect =
+      log_.is_replica() ? "this replica copies no messages" : "sends are rejected";
+  constexpr const char* kRemedy = "add space, or find what takes it";
+  const std::scoped_lock lock(mutex_);
+  if (is_full) {
+    out.push_back({Severity::kCritical,
+                   "disk_full",
+                   used < 0 ? fmt::format("{}, because the storage is full", effect)
+                            : fmt::format("{}, because the disk is full: {}% is used, and "
+                                          "disk_full_pct is {}",
+                                          effect,
+                                          used,
+                                          full_pct),
+                   kRemedy});
+  } else if (static_cast<double>(used - limit_pct + kDiskMarginPct) > seen_.deletable_pct) {
+    out.push_back({Severity::kWarning,
+                   "disk_filling",
+                   fmt::format("{}% of the disk is used; above {}% {}",
+                               used,
+                               forces_first ? limit_pct : full_pct,
+                               forces_first ? "unexpired messages may be deleted" : effect),
+                   kRemedy});
+  }
+  if (threat_lasts_ || (is_full && threatens_since_ms_)) {
+    out.push_back(hold_finding(is_full));
+  }
+}
+
+std::string DiskOutlook::why_full() const {
+  const std::int64_t used = used_pct();
+  if (used < 0) {
+    return "the broker's storage is full";
+  }
+  const std::scoped_lock lock(mutex_);
+  std::string_view content = "messages that the broker's retention keeps";
+  if (2 * seen_.log_pct < static_cast<double>(used)) {
+    content = "other files than its commit log";
+  } else if (2 * seen_.held_pct >= seen_.log_pct) {
+    content = "messages that are not consumed yet, or lie behind such messages";
+  }
+  return fmt::format("the broker's disk is {}% full, mostly with {}", used, content);
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,86 @@
+#include "retention/readers.h"
+
+#include "tables/light_topics.h"
+
+#include "tenon/proto/topics.h"
+
+#include <algorithm>
+
+namespace tenon::broker {
+namespace {
+
+/// RocketMQ 5 files the offsets of a broadcasting group under its name with this ending.
+constexpr std::string_view kBroadcastSuffix = "@broadcast";
+
+bool has_dead_letters(std::string_view topic) {
+  return topic.starts_with(proto::kDlqPrefix) || topic == proto::kUndeliverableTopic;
+}
+
+bool is_look(std::string_view group) {
+  return group.starts_with("tenon_cli_") || group == "TOOLS_CONSUMER";
+}
+
+/// The topic that a lite topic's LMQ, "%LMQ%$parent$name", is a part of.
+std::string_view parent_of_lite(std::string_view lmq) {
+  lmq.remove_prefix(kLightPrefix.size() + 1);
+  return lmq.substr(0, lmq.find('$'));
+}
+
+}  // namespace
+
+std::set<std::string> Readers::consumable_topics() const {
+  std::set<std::string> names = offsets.topics();
+  std::erase_if(names, [](const std::string& name) { return !is_light_name(name); });
+  topics.snapshot().entries.for_each([&](const TopicPtr& topic) {
+    const std::string& name = topic->name();
+    if (has_dead_letters(name) || (!topics.is_system(name) && name != proto::kLettersJournal)) {
+      names.insert(name);
+    }
+  });
+  return names;
+}
+
+std::vector<Reader> Readers::of(std::string_view topic) const {
+  std::vector<Reader> readers;
+  for (const std::string& group : offsets.groups_of(topic)) {
+    const Consumers::PullView view = consumers.pull_view(group, topic);
+    const bool broadcasts = group.ends_with(kBroadcastSuffix) ||
+                            (view.online && view.model == proto::MessageModel::kBroadcasting);
+    if (!broadcasts && !proto::is_system_group(group)) {
+      readers.push_back({group, offsets.queues_of(group, topic)});
+    }
+  }
+  const std::string owner(proto::group_of_failed(topic));
+  if (has_dead_letters(topic)) {
+    readers.push_back({owner, offsets.queues_of(proto::kLettersGroup, topic), true});
+    readers.back().offsets.try_emplace(0, 0);
+  } else if (!owner.empty() && groups.find(owner) != nullptr &&
+             std::ranges::count(readers, owner, &Reader::group) == 0) {
+    readers.push_back({owner, {{0, 0}}});
+  }
+  return readers;
+}
+
+bool Readers::was_subscribed(std::string_view topic) const {
+  return proto::holds_failed_messages(topic) || is_light_name(topic) ||
+         offsets.note(Note::kSubscribed, {.topic = topic}) > 0;
+}
+
+void Readers::note_subscribed_topics() const {
+  for (const std::string& name : offsets.topics()) {
+    const std::string_view topic = is_lite_lmq(name) ? parent_of_lite(name) : name;
+    if (!was_subscribed(topic) && !topics.is_system(topic) && topics.find(topic) != nullptr) {
+      for (const std::string& group : offsets.groups_of(name)) {
+        note_subscription(offsets, group, topic);
+      }
+    }
+  }
+}
+
+void note_subscription(Offsets& offsets, std::string_view group, std::string_view topic) {
+  if (!is_look(group) && !proto::holds_failed_messages(topic) && offsets.has_room_for_notes()) {
+    offsets.set_note(Note::kSubscribed, {.topic = topic}, 1, Offsets::Keep::kLikeCommit);
+  }
+}
+
+}  // namespace tenon::broker

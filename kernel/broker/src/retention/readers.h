@@ -1,0 +1,44 @@
+// Who has to consume a topic before retention may delete its messages.
+#pragma once
+
+#include "client/consumers.h"
+#include "tables/groups.h"
+#include "tables/offsets.h"
+#include "tables/topics.h"
+
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tenon::broker {
+
+/// A consumer group with an offset in a topic, or the one whose retries or dead letters it holds.
+struct Reader {
+  std::string group{};
+  Offsets::QueueOffsets offsets{};
+  bool of_dead_letters = false;  ///< An operator deals with these, and the offsets are the tool's.
+};
+
+/// Thread: any.
+struct Readers {
+  const Topics& topics;
+  const Groups& groups;
+  Offsets& offsets;
+  const Consumers& consumers;
+
+  /// Leaves out the system topics. The features hold what they need of their own.
+  std::set<std::string> consumable_topics() const;
+  /// Leaves out the groups of brokers and tools, and those that broadcast.
+  std::vector<Reader> of(std::string_view topic) const;
+
+  /// Whether a consumer has ever subscribed the topic. A look with the tool does not count.
+  bool was_subscribed(std::string_view topic) const;
+  /// Remembers that for each topic with offsets, since they can be deleted. Only on a master.
+  void note_subscribed_topics() const;
+};
+
+/// The same for one subscription, as of a broadcasting consumer, which commits no offset.
+void note_subscription(Offsets& offsets, std::string_view group, std::string_view topic);
+
+}  // namespace tenon::broker
