@@ -85,6 +85,7 @@ class Receiver(Reader):
 
     def _take(self, count):
         with grpc_wire.Client(self.site.master().grpc) as c:
+            wait_for("the route", lambda: c.route(self.topic).code == grpc_wire.OK)
             messages = c.receive_all(self.topic, self.group, count)
             grpc_wire.expect(c.ack(self.group, *messages))
         return [message.number(3, self.QUEUE_OFFSET) for message in messages]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.harness.pair import log_min
 from tests.harness.runner import case
-from tests.harness.servers import merged, wait_for
+from tests.harness.servers import NameServer, merged, wait_for
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
 KINDS = {"alone": Alone, "pair": SyncPair, "raft": RaftGroup}
@@ -33,7 +33,9 @@ class SmallSite:
     def __init__(self, ctx, kind, config=None, size=DISK_BYTES, prepare=lambda node: None):
         self.setup, self.size = KINDS[kind](ctx, config or {}), size
         self.nodes, self.master = self.setup.nodes, self.setup.master
+        self.namesrv = (self.nodes[0].config["broker"]["namesrv"] or [NameServer(ctx).start().address])[0]
         for node in self.nodes:
+            node.config["broker"]["namesrv"] = [self.namesrv]
             retention = {"round_ms": int(ROUND * 1000), "delete_when": ALL_DAY}
             node.config["retention"] = merged(retention, (config or {}).get("retention", {}))
             self._set_other_bytes(node, 0)
