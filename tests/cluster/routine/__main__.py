@@ -7,6 +7,7 @@ import sys
 import time
 
 from tests import harness
+from tests.cluster.routine import small_disk_year  # noqa: F401  (it registers its cases)
 from tests.cluster.routine.chores import CHORES
 from tests.cluster.routine.load import LIGHT, STEADY
 from tests.cluster.routine.sites import KINDS

@@ -71,7 +71,7 @@ class Bulk:
     def keep_up(self):
         rate, size, groups = self.pace
         wanted = [f"send -c 2 -w 32 -s {size} --warmup 0 --rate {rate} -n {600 * rate}"]
-        wanted += [f"consume -g Bulk{i} -w 1024 -n {FOR_EVER}" for i in range(groups)]
+        wanted += [f"consume -g tenon_bench_{i} -w 1024 -n {FOR_EVER}" for i in range(groups)]
         for words, process in list(self.running.items()):
             if words not in wanted or process.process.poll() is not None:
                 self.running.pop(words).kill()
