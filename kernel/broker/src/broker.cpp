@@ -256,7 +256,6 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
   has_role_ = true;
-  retention_->losses().begin();
   announced_.attach(*registrar_);
   label_->note(role_->may_trail());
   every_on_worker(kLabelPeriod, [this] { label_->note(role_->may_trail()); });
@@ -515,6 +514,7 @@ void BrokerImpl::start_timers() {
       Workers::Lane::kAdmin);
   every_on_worker(milliseconds(config_.retention.round_ms), [this] { run_retention(); });
   every_on_worker(kGrowthScan, [this] {
+    retention_->losses().begin();
     if (retention_->is_due()) {
       run_retention();
     }

@@ -55,7 +55,8 @@ def backlogs_of_each_protocol(site):
         site.master().create_topic(reader.topic, 1)
         backlogs.append((reader, produce(site, reader.topic, COUNT)[1]))
         assert reader.consume(1) == [0]
-    return backlogs, consumed(site)
+    consumed(site)
+    return backlogs
 
 
 def change_master(site):
@@ -69,12 +70,13 @@ def change_master(site):
     site.setup.settle()
 
 
-def work_off(site, backlogs, last, percent):
+def work_off(site, backlogs, percent):
+    last = backlogs[-1][1] + 2 * SEGMENT
     for reader, position in backlogs:
         deletes_up_to(site, position, percent)
         change_master(site)
         assert reader.consume(COUNT - 1) == list(range(1, COUNT))
-    deletes_up_to(site, last, percent)
+    wait_for("the rest goes", lambda: site.fill_to(percent) or log_min(site.master()) > last, every=ROUND)
     assert "unconsumed_deleted" not in findings(site.master())
 
 
@@ -82,17 +84,17 @@ def work_off(site, backlogs, last, percent):
 def other_files(ctx, kind):
     """Above 85 % what is consumed goes early, and what is not stays, also over a change of master."""
     site = site_with(ctx, kind)
-    work_off(site, *backlogs_of_each_protocol(site), percent=87)
+    work_off(site, backlogs_of_each_protocol(site), percent=87)
 
 
 @on_each_kind("four-days")
 def four_days(ctx, kind):
     """On a disk with room, expired messages wait for a consumer that is away."""
     site = site_with(ctx, kind)
-    backlogs, last = backlogs_of_each_protocol(site)
+    backlogs = backlogs_of_each_protocol(site)
     site.let_four_days_pass()
     deletes_up_to(site, backlogs[0][1], seconds=RETURN_SECONDS + 1)
-    work_off(site, backlogs, last, percent=0)
+    work_off(site, backlogs, percent=0)
 
 
 @on_each_kind("abandoned")

@@ -110,7 +110,7 @@ struct Aged {
   }
   bool kept_for_a_round() {
     const int seen = g_looks;
-    return wait_until([&] { return g_looks >= seen + 8; }) && fs::exists(log_file(0));
+    return wait_until([&] { return g_looks >= seen + 64; }) && fs::exists(log_file(0));
   }
 
   FakeDisk disk{};
@@ -172,6 +172,10 @@ TEST_SUITE("broker/retention") {
     Aged young(12, 1);
     CHECK(young.kept_for_a_round());
     g_used_pct = 86;
+    CHECK(young.kept_for_a_round());  // nobody has subscribed the topic
+    CHECK(
+        young.call(proto::RequestCode::kUpdateBrokerConfig, "cleanFileForciblyEnable=true").code ==
+        0);
     CHECK(young.all_deleted_soon());
   }
 
