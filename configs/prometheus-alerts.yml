@@ -48,12 +48,22 @@ groups:
           runbook: "docs/troubleshooting.md#findings"
 
       - alert: TenonFinding
-        expr: tenon_findings{severity="warning"} > 0
+        expr: tenon_findings{severity="warning", id!="unconsumed_deleted"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $labels.id }}; `tenon broker status` gives the cause and the remedy."
           runbook: "docs/troubleshooting.md#findings"
+
+      # It goes by the time of the last loss, so a new series raises it, and a restart or another master does not.
+      - alert: TenonUnconsumedDeleted
+        expr: |
+          time() - max by (namespace, installation, cluster, consumer_group, topic) (
+            max_over_time(tenon_unconsumed_deleted_timestamp_seconds[1h])) < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages of {{ $labels.topic }} were deleted before {{ or $labels.consumer_group \"anybody\" }} had consumed them."
+          runbook: "docs/runbooks/disk-full.md#what-was-deleted"
 
       - alert: TenonFindingsUnknown
         expr: tenon_broker_master unless on (namespace, installation, instance) tenon_findings

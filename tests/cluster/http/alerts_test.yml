@@ -194,3 +194,29 @@ tests:
       - expr: count by (instance) (ALERTS{alertstate="firing",alertname="TenonCpuSaturated"})
         eval_time: 25m
         exp_samples: [{labels: '{instance="saturated"}', value: 1}]
+  # "first" loses messages after 30 h. "old" has lost some at the start, and its master restarts and fails over then.
+  - interval: 5m
+    input_series:
+      - {series: 'tenon_unconsumed_deleted_timestamp_seconds{instance="a0",consumer_group="first",topic="T"}', values: _x360 108000x2 stale}
+      - {series: 'tenon_unconsumed_deleted_timestamp_seconds{instance="a1",consumer_group="first",topic="T"}', values: _x370 108000x9}
+      - {series: 'tenon_unconsumed_deleted_timestamp_seconds{instance="a0",consumer_group="old",topic="T"}', values: 0x350 stale _x5 0x5 stale}
+      - {series: 'tenon_unconsumed_deleted_timestamp_seconds{instance="a1",consumer_group="old",topic="T"}', values: _x370 0x9}
+      - {series: 'tenon_unconsumed_deleted_timestamp_seconds{instance="a1",topic="Timed"}', values: _x372 111600x7}
+      - {series: 'tenon_findings{instance="a1",id="unconsumed_deleted",severity="warning"}', values: _x370 1x9}
+      - {series: 'tenon_disk_used_ratio{instance="a1"}', values: 0.86x379}
+    alert_rule_test:
+      - alertname: TenonUnconsumedDeleted
+        eval_time: 31h30m
+        exp_alerts:
+          - exp_labels: {severity: warning, consumer_group: first, topic: T}
+            exp_annotations:
+              summary: Messages of T were deleted before first had consumed them.
+              runbook: docs/runbooks/disk-full.md#what-was-deleted
+          - exp_labels: {severity: warning, topic: Timed}
+            exp_annotations:
+              summary: Messages of Timed were deleted before anybody had consumed them.
+              runbook: docs/runbooks/disk-full.md#what-was-deleted
+    promql_expr_test:
+      - expr: sum by (alertname, consumer_group) (count_over_time(ALERTS{alertname!="TenonNoBroker",topic!="Timed"}[3h]))
+        eval_time: 31h30m
+        exp_samples: [{labels: '{alertname="TenonUnconsumedDeleted",consumer_group="first"}', value: 91}]

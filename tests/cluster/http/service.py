@@ -253,7 +253,7 @@ def check_dashboard_and_alerts(ctx, names):
             f,
         )
     promtool("check", "rules", as_rules, os.path.join(CONFIGS, "prometheus-alerts.yml"))
-    used = watched_metrics(of_mirror=False)
+    used = watched_metrics(of_mirror=False) - {"tenon_unconsumed_deleted_timestamp_seconds"}  # needs a loss
     assert len(used) > 20 and used <= names, used - names
 
 

@@ -236,7 +236,8 @@ def members_and_expiry(ctx):
         join(one, "m", "Everyone", "T", model="BROADCASTING")
         judged(site, "unknown", group="Everyone", reason="broadcasting")
     offline = judged(site, "offline")
-    assert "the lag is 2. The oldest unread message of T can expire in" in offline["text"], offline
+    assert "the lag is 2. If it stays away for another" in offline["text"], offline
+    assert offline["abandonment"]["topic"] == "T" and not offline["expiry"], offline
     site("group", "set", "G", "--no-consume")
     paste(judged(site, "disabled")["commands"][0])
     judged(site, "offline")

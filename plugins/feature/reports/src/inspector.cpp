@@ -62,6 +62,13 @@ std::pair<std::string, std::uint64_t> to_total(const tenon_total_row& row) {
   return {std::string(plugin::text(row.key)), row.total};
 }
 
+DeletedRow to_deleted(const tenon_deleted_row& row) {
+  return {.group = std::string(plugin::text(row.group)),
+          .topic = std::string(plugin::text(row.topic)),
+          .messages = static_cast<std::int64_t>(row.count),
+          .last_ms = row.last_ms};
+}
+
 }  // namespace
 
 proto::HostAddr Inspector::outside_store_host() const noexcept {
@@ -194,6 +201,11 @@ double Inspector::per_second(std::string_view item, std::string_view key) const 
 
 std::vector<std::pair<std::string, std::uint64_t>> Inspector::totals(std::string_view item) const {
   return rows_of(std::bind_front(api_.totals, api_.ctx, str(item)), to_total);
+}
+
+std::vector<DeletedRow> Inspector::deleted(std::optional<std::string_view> group) const {
+  const tenon_str named = str(group.value_or(""));
+  return rows_of(std::bind_front(api_.deleted, api_.ctx, group ? &named : nullptr), to_deleted);
 }
 
 bool Inspector::may_see(std::string_view topic, std::string_view properties) const {

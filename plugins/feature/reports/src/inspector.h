@@ -72,6 +72,14 @@ struct Subscription {
   std::string json{};  ///< empty unless it is the present one
 };
 
+/// Messages that were deleted before they were consumed.
+struct DeletedRow {
+  std::string group{};  ///< empty for waiting messages
+  std::string topic{};
+  std::int64_t messages = 0;
+  std::int64_t last_ms = 0;
+};
+
 struct GroupQueue {
   std::string_view group{};
   std::string_view topic{};
@@ -122,6 +130,7 @@ class Inspector {
   /// Of the last minute; 0 in the first seconds.
   double per_second(std::string_view item, std::string_view key) const;
   std::vector<std::pair<std::string, std::uint64_t>> totals(std::string_view item) const;
+  std::vector<DeletedRow> deleted(std::optional<std::string_view> group = {}) const;
   void series(const tenon_metric_sink* out) const { api_.series(api_.ctx, out); }
 
   bool may_see(std::string_view topic, std::string_view properties) const;

@@ -9,8 +9,8 @@
 namespace tenon::reports {
 namespace {
 
-/// 0 if age expires nothing.
-std::int64_t retention_ms_of(const feature::Broker& broker, std::string_view topic) {
+void observe_retention(const feature::Broker& broker, lag::ObservedTopic& seen) {
+  const std::string& topic = seen.name;
   std::string settings = feature::settings_named(broker, TENON_CONFIG_TOPIC, topic);
   if (const std::string followed = feature::followed_topic(broker, topic, settings);
       !followed.empty()) {
@@ -19,11 +19,11 @@ std::int64_t retention_ms_of(const feature::Broker& broker, std::string_view top
   const std::string own = feature::attribute_in_force(settings, feature::kReserveTime);
   const bool in_hours = own.find_first_not_of("0123456789") == std::string::npos;
   if (const auto ms = parse_duration_ms(in_hours ? own + "h" : own); ms && ms.value() > 0) {
-    return ms.value();
+    seen.retention_ms = ms.value();
+  } else if (!feature::has_own_retention(broker, topic)) {
+    seen.retention_ms = broker.number("retention.file_reserved_hours") * 3'600'000;
+    seen.keeps_unconsumed = broker.number("retention.keep_unconsumed") != 0;
   }
-  return feature::has_own_retention(broker, topic)
-             ? 0
-             : broker.number("retention.file_reserved_hours") * 3'600'000;
 }
 
 void observe_members(const std::vector<Client>& clients, lag::Facts& facts) {
@@ -122,7 +122,7 @@ lag::Observation observe(const Inspector& s, std::string_view group, KnownStoreT
       of_topic.queues.push_back(queues.observe({group, name, id}));
     }
     if (std::ranges::any_of(of_topic.queues, [](const auto& queue) { return queue.lag > 0; })) {
-      of_topic.retention_ms = retention_ms_of(s.broker, name);
+      observe_retention(s.broker, of_topic);
       seen.present.settled =
           seen.present.settled || s.statistic("GROUP_GET_NUMS", name + '@' + std::string(group));
     }

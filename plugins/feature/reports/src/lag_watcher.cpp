@@ -21,6 +21,14 @@ bool has_lag(const lag::Facts& facts) {
   return std::ranges::any_of(facts.topics, [](const auto& topic) { return topic.lag > 0; });
 }
 
+void write_facts_or_null(proto::JsonWriter& out, const std::optional<lag::Facts>& facts) {
+  if (facts) {
+    lag::write_facts(out, *facts);
+  } else {
+    out.null();
+  }
+}
+
 }  // namespace
 
 std::int64_t LagWatcher::now_ms() const noexcept {
@@ -174,29 +182,35 @@ void LagWatcher::take_round(const Inspector& s) {
   verdicts_ = std::move(verdicts);
 }
 
-void LagWatcher::write_facts(const Inspector& s, const std::string& group, proto::JsonWriter& out) {
+std::optional<lag::Facts> LagWatcher::facts_of(const Inspector& s, const std::string& group) {
   const std::scoped_lock lock(mutex_);
   if (!enter_term(s)) {
-    out.null();
-    return;
+    return std::nullopt;
   }
   const auto [entry, added] = watched_.try_emplace(group);
   Watched& watched = entry->second;
   const lag::Observation seen = observe_now(s, group, watched);
-  const lag::Facts facts = watched.history.facts(seen);
-  lag::write_facts(out, facts);
+  lag::Facts facts = watched.history.facts(seen);
   if (added && !has_lag(facts)) {
     watched_.erase(entry);
   } else if (seen.present.members > 0) {
     watched.due_ms = 0;
   }
+  return facts;
 }
 
 Result<Reply> LagWatcher::facts_of_one(const Inspector& s, const Request& request) {
   TENON_TRY(const auto group, need_text(request, "consumerGroup"));
   std::string body;
   proto::JsonWriter out(body, {.clean_utf8 = true});
-  write_facts(s, std::string(group), out);
+  auto facts = facts_of(s, std::string(group));
+  if (facts) {  // A list of verdicts needs no counts, and would pay for them with each group.
+    std::vector<lag::Deleted>& deleted = facts->deleted.emplace();
+    for (DeletedRow& row : s.deleted(group)) {
+      deleted.push_back({std::move(row.topic), row.messages, row.last_ms});
+    }
+  }
+  write_facts_or_null(out, facts);
   return Reply{.body = std::move(body)};
 }
 
@@ -209,7 +223,7 @@ Result<Reply> LagWatcher::facts_of_many(const Inspector& s, const Request& reque
   proto::JsonWriter out(body, {.clean_utf8 = true});
   out.begin_array();
   for (const std::string& group : split_list(as_text(request.body), "\n")) {
-    write_facts(s, group, out);
+    write_facts_or_null(out, facts_of(s, group));
     if (body.size() > kResponseBytesMax) {
       return Error{Errc::kLimit, "the response would be too large; ask for fewer consumer groups"};
     }

@@ -79,7 +79,8 @@ class LagWatcher {
                                const std::string& group,
                                Watched& watched) const;
   bool record(const Inspector& s, const std::string& group, Watched& watched);
-  void write_facts(const Inspector& s, const std::string& group, proto::JsonWriter& out);
+  /// Nothing unless this node leads.
+  std::optional<lag::Facts> facts_of(const Inspector& s, const std::string& group);
 
   const feature::Broker& broker_;
   const std::int64_t window_ms_;

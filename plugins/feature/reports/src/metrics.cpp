@@ -302,6 +302,18 @@ void write_members(std::string_view group, const std::vector<Client>& clients, M
             {{"consumer_group", group}});
 }
 
+void write_deleted(const Inspector& s, MetricWriter& out) {
+  for (const DeletedRow& row : s.deleted()) {
+    const MetricWriter::Labels labels{{"consumer_group", row.group}, {"topic", row.topic}};
+    out.counter({"tenon_unconsumed_deleted_total", "Messages that were deleted unconsumed."},
+                row.messages,
+                labels);
+    out.gauge({"tenon_unconsumed_deleted_timestamp_seconds", "When the last of them were deleted."},
+              row.last_ms / 1000,
+              labels);
+  }
+}
+
 }  // namespace
 
 void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sink) {
@@ -323,6 +335,9 @@ void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sin
                "GROUP_GET_SIZE",
                {"rocketmq_throughput_out_total", "Bytes that were pulled."},
                out);
+  if (!s.is_replica()) {  // It has its master's counts, which a sum would take twice.
+    write_deleted(s, out);
+  }
   std::unordered_map<std::string, Sent> sent;
   for (auto& [topic, messages] : s.totals("TOPIC_PUT_NUMS")) {
     sent[std::move(topic)].messages = messages;

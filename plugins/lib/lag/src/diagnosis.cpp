@@ -142,6 +142,16 @@ std::optional<TopicFacts> find_expiry(const Diagnosis& d) {
   return first;
 }
 
+std::optional<TopicFacts> find_abandonment(const Diagnosis& d) {
+  std::optional<TopicFacts> first;
+  for (const TopicFacts& topic : d.facts.topics) {
+    if (topic.abandoned_in_ms && (!first || topic.abandoned_in_ms < first->abandoned_in_ms)) {
+      first = topic;
+    }
+  }
+  return d.facts.members == 0 && d.facts.settled ? first : std::nullopt;
+}
+
 }  // namespace
 
 Diagnosis diagnose(Facts facts) {
@@ -153,7 +163,11 @@ Diagnosis diagnose(Facts facts) {
       d.unmatched = topic;
     }
   }
+  for (const Deleted& one : d.facts.deleted.value_or(std::vector<Deleted>())) {
+    d.deleted += std::min(one.messages, INT64_MAX - d.deleted);
+  }
   d.cause = find_cause(d);
+  d.abandonment = find_abandonment(d);
   d.expiry = find_expiry(d);
   d.verdict = d.expiry && is_near_expiry(*d.expiry) ? Verdict::kExpiring : d.cause;
   return d;

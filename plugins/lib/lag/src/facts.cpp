@@ -37,6 +37,20 @@ void merge_topic(TopicFacts& all, const TopicFacts& more) {
   if (more.unmatched) {  // Nobody knows which broker group has had the last match.
     all.unmatched = std::min(*more.unmatched, all.unmatched.value_or(kFigureMax));
   }
+  if (more.abandoned_in_ms) {
+    all.abandoned_in_ms = std::min(*more.abandoned_in_ms, all.abandoned_in_ms.value_or(kFigureMax));
+  }
+}
+
+void merge_deleted(std::vector<Deleted>& all, const std::vector<Deleted>& more) {
+  for (const Deleted& one : more) {
+    if (const auto known = std::ranges::find(all, one.topic, &Deleted::topic); known == all.end()) {
+      all.push_back(one);
+    } else {
+      known->messages = capped_sum(known->messages, one.messages);
+      known->last_ms = std::max(known->last_ms, one.last_ms);
+    }
+  }
 }
 
 void write_standstill(proto::JsonWriter& out, std::string_view name, const Standstill& s) {
@@ -58,6 +72,9 @@ void write_topic_facts(proto::JsonWriter& out, const TopicFacts& t) {
   }
   if (t.unmatched) {
     out.member("unmatched", *t.unmatched);
+  }
+  if (t.abandoned_in_ms) {
+    out.member("abandoned_in_ms", *t.abandoned_in_ms);
   }
   out.member("shares_queues", t.shares_queues).member("measured", t.measured);
   out.member("in_per_s", t.in_per_s).member("out_per_s", t.out_per_s).end_object();
@@ -98,7 +115,19 @@ TopicFacts topic_facts_in(const proto::JsonNode& node) {
           .measured = node["measured"].boolean() == true,
           .in_per_s = rate_in(node["in_per_s"]),
           .out_per_s = rate_in(node["out_per_s"]),
-          .unmatched = if_known("unmatched")};
+          .unmatched = if_known("unmatched"),
+          .abandoned_in_ms = if_known("abandoned_in_ms")};
+}
+
+std::vector<Deleted> deleted_in(const proto::JsonNode& list) {
+  std::vector<Deleted> all(list.size());
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    const proto::JsonNode row = list.at(i);
+    all[i] = {.topic = std::string(row["topic"].string()),
+              .messages = figure_in(row["messages"]),
+              .last_ms = figure_in(row["last_ms"])};
+  }
+  return all;
 }
 
 }  // namespace
@@ -125,6 +154,20 @@ void merge(Facts& all, const Facts& more) {
       merge_topic(*known, topic);
     }
   }
+  if (more.deleted) {
+    merge_deleted(all.deleted ? *all.deleted : all.deleted.emplace(), *more.deleted);
+  }
+  all.uncounted_broker =
+      all.uncounted_broker.empty() ? more.uncounted_broker : all.uncounted_broker;
+}
+
+void write_deleted(proto::JsonWriter& out, const std::vector<Deleted>& deleted) {
+  out.begin_array();
+  for (const Deleted& one : deleted) {
+    out.begin_object().member("topic", one.topic).member("messages", one.messages);
+    out.member("last_ms", one.last_ms).end_object();
+  }
+  out.end_array();
 }
 
 void write_facts(proto::JsonWriter& out, const Facts& facts) {
@@ -136,6 +179,9 @@ void write_facts(proto::JsonWriter& out, const Facts& facts) {
   write_standstill(out, "stuck", facts.stuck);
   write_standstill(out, "unacked", facts.unacked);
   write_standstill(out, "unread", facts.unread);
+  if (facts.deleted) {
+    write_deleted(out.key("deleted"), *facts.deleted);
+  }
   out.key("topics").begin_array();
   for (const TopicFacts& topic : facts.topics) {
     write_topic_facts(out, topic);
@@ -158,6 +204,9 @@ Facts facts_in(const proto::JsonNode& node) {
               .unread = standstill_in(node["unread"])};
   for (std::size_t i = 0; i < node["topics"].size(); ++i) {
     facts.topics.push_back(topic_facts_in(node["topics"].at(i)));
+  }
+  if (node["deleted"].is_array()) {
+    facts.deleted = deleted_in(node["deleted"]);
   }
   return facts;
 }

@@ -34,7 +34,8 @@ TopicFacts backlog_of(const ObservedTopic& topic, std::int64_t window_ms) {
     }
   }
   if (facts.age_ms && topic.retention_ms > 0) {
-    facts.expires_in_ms = std::max<std::int64_t>(topic.retention_ms - *facts.age_ms, 0);
+    (topic.keeps_unconsumed ? facts.abandoned_in_ms : facts.expires_in_ms) =
+        std::max<std::int64_t>(topic.retention_ms - *facts.age_ms, 0);
     facts.retention_ms = topic.retention_ms;
   }
   return facts;

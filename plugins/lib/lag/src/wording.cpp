@@ -181,6 +181,29 @@ void add_expiry(const Diagnosis& d, Wording& w) {
       with_name("topic create", t.topic, "--retention=" + format_duration_ms(t.retention_ms * 2)));
 }
 
+std::string abandonment_text(const TopicFacts& t) {
+  const std::int64_t ms = t.abandoned_in_ms.value_or(0);
+  return fmt::format(" {} a filling disk can delete its unread messages of {}.",
+                     ms < 1000 ? "It has been away so long that"
+                               : fmt::format("If it stays away for another {},", span_text(ms)),
+                     t.topic);
+}
+
+void write_losses(proto::JsonWriter& out, const Diagnosis& d) {
+  if (out.key("abandonment"); const auto& t = d.abandonment) {
+    out.begin_object().member("topic", t->topic);
+    out.member("in_ms", t->abandoned_in_ms.value_or(0)).end_object();
+  } else {
+    out.null();
+  }
+  const Facts& f = d.facts;
+  out.key("deleted").begin_object().key("messages");
+  (f.uncounted_broker.empty() ? out.value(d.deleted) : out.null());
+  out.member("unknown_on", f.uncounted_broker);
+  write_deleted(out.key("topics"), f.deleted.value_or(std::vector<Deleted>()));
+  out.end_object();
+}
+
 void write_details(proto::JsonWriter& out, const Diagnosis& d) {
   if (out.key("standstill"); const auto& s = d.standstill) {
     out.begin_object().member("queues", s->queues).member("topic", s->topic);
@@ -218,6 +241,14 @@ Wording wording_of(const Diagnosis& diagnosis, std::string_view group, std::stri
   if (diagnosis.expiry) {
     add_expiry(diagnosis, wording);
   }
+  if (diagnosis.abandonment) {
+    wording.text += abandonment_text(*diagnosis.abandonment);
+  }
+  if (diagnosis.deleted > 0) {
+    wording.text += fmt::format(" Retention has deleted {}{} of its messages unconsumed.",
+                                diagnosis.facts.uncounted_broker.empty() ? "" : "at least ",
+                                diagnosis.deleted);
+  }
   if (const auto& t = diagnosis.unmatched) {
     wording.text += fmt::format(
         " Its filter has matched none of the last {} messages of {}.", *t->unmatched, t->topic);
@@ -240,6 +271,7 @@ void write_diagnosis(proto::JsonWriter& out, const Diagnosis& diagnosis, const W
   out.member("members", f.members).member("delivered", f.delivered).member("retried", f.retried);
   out.member("duplicate_client_id", f.duplicate_id).member("silent_broker", f.silent_broker);
   write_details(out, diagnosis);
+  write_losses(out, diagnosis);
   out.end_object();
 }
 

@@ -27,7 +27,10 @@ lag::Facts merged_facts(const Cluster& cluster, const FactsByBroker& parts, cons
     const auto part = parts.find(broker.name);
     const proto::JsonNode node =
         part == parts.end() ? proto::JsonNode() : pick(part->second.root());
-    merge(all, node.is_object() ? lag::facts_in(node) : lag::Facts{.silent_broker = broker.name});
+    lag::Facts one =
+        node.is_object() ? lag::facts_in(node) : lag::Facts{.silent_broker = broker.name};
+    one.uncounted_broker = one.deleted ? "" : broker.name;
+    merge(all, one);
   }
   return all;
 }

@@ -114,6 +114,19 @@ function expiryText({ topic, in_ms: ms }) {
     : tr("The oldest unread message of {0} can expire in {1}.", topic, span(ms));
 }
 
+function abandonmentText({ topic, in_ms: ms }) {
+  return ms < 1000
+    ? tr("It has been away so long that a filling disk can delete its unread messages of {0}.", topic)
+    : tr("If it stays away for another {0}, a filling disk can delete its unread messages of {1}.", span(ms), topic);
+}
+
+function deletedText({ messages, topics }) {
+  const known = f.count(f.sum(topics, (t) => t.messages));
+  return messages === null
+    ? tr("Retention has deleted at least {0} of its messages unconsumed.", known)
+    : tr("Retention has deleted {0} of its messages unconsumed.", known);
+}
+
 const unmatchedText = ({ messages, topic }) =>
   tr("Its filter has matched none of the last {0} messages of {1}.", f.count(messages), topic);
 
@@ -129,14 +142,20 @@ export class DiagnosisNotice {
     const [cause, advice] = CAUSES[d.cause](d);
     const expiry = d.expiry && expiryText(d.expiry);
     const expiring = d.verdict === "expiring";
-    const unmatched = d.unmatched && unmatchedText(d.unmatched);
+    const hasLost = d.deleted.topics.length > 0;
+    const more = [
+      d.abandonment && abandonmentText(d.abandonment),
+      hasLost && deletedText(d.deleted),
+      d.unmatched && unmatchedText(d.unmatched),
+    ];
+    const tone = VERDICTS[d.verdict][1];
     const contents = [
-      expiring ? joined(expiry, cause, unmatched) : joined(cause, expiry, unmatched),
+      expiring ? joined(expiry, cause, more) : joined(cause, expiry, more),
       joined(advice, expiring && tr("To gain time, keep the topic's messages longer.")),
       d.commands.join("\n"),
       actions,
     ];
-    this.element.className = ["notice", "diagnosis", VERDICTS[d.verdict][1]].join(" ");
+    this.element.className = ["notice", "diagnosis", hasLost && tone !== "bad" ? "warn" : tone].join(" ");
     for (const [i, part] of this.#parts.entries()) {
       part.hidden = !contents[i];
       fill(part, contents[i]);

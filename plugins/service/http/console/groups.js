@@ -217,7 +217,30 @@ function askDelete(group) {
 /** "Orders: paid || shipped" for each topic of a member. */
 const subscriptionsOf = (member) => (member.subscriptions ?? []).map((s) => `${s.topic}: ${s.expression}`);
 
+function deletedCard() {
+  const table = new Table(
+    [
+      { title: tr("Topic"), value: (t) => t.topic, show: topicLink, rest: true },
+      { title: tr("Messages"), value: (t) => t.messages, show: f.count, number: true },
+      { title: tr("Last deleted"), value: (t) => t.last_ms, show: f.time, number: true },
+    ],
+    {},
+  );
+  const element = card(tr("Deleted unconsumed"), table.element);
+  return {
+    element,
+    show({ topics }) {
+      element.hidden = topics.length === 0;
+      table.show(topics);
+    },
+  };
+}
+
+const deletedTile = ({ messages, unknown_on: broker }) =>
+  tile(tr("Deleted unconsumed"), f.count(messages), broker && tr("unknown on {0}", broker));
+
 function groupDetail(group) {
+  const deleted = deletedCard();
   const rates = new Rates();
   const [badges, verdict, tiles] = [h("span"), new DiagnosisNotice(), h("div.tiles")];
   const strategies = h("span");
@@ -308,6 +331,7 @@ function groupDetail(group) {
     { hidden: true },
     verdict.element,
     tiles,
+    deleted.element,
     charts.bar,
     pair(...charts.plots),
     card(tr("Members"), members.element),
@@ -352,7 +376,9 @@ function groupDetail(group) {
         f.count(state.members.length),
         state.online && `${KINDS[state.kind]}, ${term(state.mode.toLowerCase())}`,
       ),
+      deletedTile(diagnosis.deleted),
     );
+    deleted.show(diagnosis.deleted);
     members.show(state.members);
     queues.show(state.queues);
     await charts.refresh(state.now_ms);

@@ -11,12 +11,19 @@ function strategyTiles({ flush, tls, settings, plugins, partial }) {
   const inSlot = (slot) => plugins.filter((plugin) => plugin.slot === slot).map((plugin) => plugin.id);
   const setting = (name) => plain(settings.find(({ key }) => key === name).value);
   const [[storage], [replication]] = [inSlot("storage"), inSlot("replication")];
+  const keepsUnconsumed = settings.some(
+    ({ key, value }) => key === "retention.keep_unconsumed" && plain(value) === "true",
+  );
   const lastWord = (id) => id.split(".").at(-1);
   return [
     tile(tr("Replication"), replication ? lastWord(replication) : tr("none"), replication ?? tr("a standalone broker")),
     flushTile,
     tile(tr("Storage"), lastWord(storage), storage),
-    tile(tr("Retention"), tr("{0} h", setting("retention.file_reserved_hours")), tr("of the commit log")),
+    tile(
+      tr("Retention"),
+      tr("{0} h", setting("retention.file_reserved_hours")),
+      keepsUnconsumed ? tr("unconsumed messages stay longer") : tr("consumed or not"),
+    ),
     tile("TLS", tls, tr("on the ports for clients")),
   ];
 }

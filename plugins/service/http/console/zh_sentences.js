@@ -354,7 +354,43 @@ const FINDINGS = [
     "磁盘已满，{0}：已使用 {1}%，disk_full_pct 为 {2}",
   ],
   ["{sentence}, because the storage is full", "存储已满，{0}"],
-  ["add space, or shorten the retention", "请扩容，或缩短保留时长"],
+  ["add space, or find what takes it", "请扩容，或查明空间被什么占用"],
+  ["consumer group {name} has not consumed topic {name}", "消费组 {0} 尚未消费完主题 {1}"],
+  ["nobody has subscribed topic {name}", "还没有消费者订阅主题 {0}"],
+  ["dead letters are pending in topic {name}", "主题 {0} 中有待处理的死信消息"],
+  ["messages wait in topic {name}", "主题 {0} 中有待投递的消息"],
+  ["{sentence}, which keeps {name}% of the disk in use", "{0}，因此 {1}% 的磁盘空间无法释放"],
+  ["{sentence}; at this rate the disk is full in {name} min", "{0}；照此速度，磁盘将在 {1} 分钟后写满"],
+  ["{sentence}; at this rate the disk is full in {name} h", "{0}；照此速度，磁盘将在 {1} 小时后写满"],
+  [
+    "let it consume, or add space; to give its messages up, run tenon group reset-offset {name} --topic {name} --to-end, or tenon group delete {name} --with-offsets",
+    "请让它继续消费，或扩容；若要放弃这些消息，请运行 tenon group reset-offset {0} --topic {1} --to-end 或 tenon group delete {2} --with-offsets",
+  ],
+  [
+    "start its consumer, or add space; to give its messages up, run tenon topic create {name} --retention 1m, or tenon topic delete {name}",
+    "请启动它的消费者，或扩容；若要放弃这些消息，请运行 tenon topic create {0} --retention 1m 或 tenon topic delete {1}",
+  ],
+  [
+    "add space, or run tenon dlq resend {name} --all; to give them up, run tenon dlq discard {name} --all",
+    "请扩容，或运行 tenon dlq resend {0} --all；若要放弃这些消息，请运行 tenon dlq discard {1} --all",
+  ],
+  [
+    "add space, or wait until they are delivered; tenon waiting lists and recalls them",
+    "请扩容，或等待它们投递；tenon waiting 可以列出和撤回这些消息",
+  ],
+  ["{name} waiting messages of topic {name} were deleted", "主题 {1} 有 {0} 条待投递消息被删除"],
+  [
+    "{name} messages of topic {name} were deleted before consumer group {name} had them",
+    "主题 {1} 有 {0} 条消息在消费组 {2} 消费之前被删除",
+  ],
+  [
+    "{sentence}; {name} more pairs of consumer group and topic have lost some",
+    "{0}；另有 {1} 对消费组和主题也丢失了消息",
+  ],
+  [
+    "tell the application's owner, or delete a consumer group that is not needed with its offsets; this finding ends a day after the last loss",
+    "请告知应用的负责人，或将不再需要的消费组连同位点一起删除；此诊断项在最后一次丢失的一天后消失",
+  ],
   ["{sentence}, because the storage cannot write", "存储无法写入，{0}"],
   [
     "the key index or a queue cannot be written; key queries may miss messages",

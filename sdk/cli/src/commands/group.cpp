@@ -2,6 +2,7 @@
 #include "commands/changes.h"
 #include "commands/context.h"
 #include "report/table.h"
+#include "report/times.h"
 
 #include "tenon/base/escape.h"
 #include "tenon/lag/wording.h"
@@ -147,6 +148,21 @@ void show_verdict(const lag::Wording& wording) {
   }
 }
 
+void show_deleted(const lag::Diagnosis& diagnosis) {
+  const lag::Facts& facts = diagnosis.facts;
+  if (facts.deleted && diagnosis.deleted > 0) {
+    Table table({"TOPIC", ">DELETED UNCONSUMED", "LAST"});
+    for (const lag::Deleted& one : *facts.deleted) {
+      table.add(one.topic, one.messages, time_text(one.last_ms));
+    }
+    print_line('\n' + table.text());
+  }
+  if (!facts.uncounted_broker.empty()) {
+    print_line(fmt::format("\nWhat {} has deleted unconsumed is unknown.",
+                           escape_controls(facts.uncounted_broker)));
+  }
+}
+
 void show_members(const proto::ConsumerConnection& group) {
   Table members({"MEMBER", "ADDRESS", "LANGUAGE", "VERSION", "SUBSCRIBES"});
   for (const auto& m : group.connections) {
@@ -209,7 +225,8 @@ int show_group(const Context& context, const GroupOptions& o) {
   ops::Cluster brokers = cluster.brokers();
   const ops::GroupStatus status = must(ops::group_status(brokers, o.name));
   const ops::GroupConfigs configs = configs_of(brokers, o.name);
-  if (!status.online && status.queues.empty()) {
+  const lag::Diagnosis diagnosis = ops::diagnose_group(brokers, o.name, status);
+  if (!status.online && status.queues.empty() && diagnosis.deleted == 0) {
     must(brokers.demand_all());
     if (!context.json) {
       show_strategies(configs);
@@ -218,7 +235,6 @@ int show_group(const Context& context, const GroupOptions& o) {
     return failed(context,
                   fmt::format("consumer group {} is not online and has no offsets", o.name));
   }
-  const lag::Diagnosis diagnosis = ops::diagnose_group(brokers, o.name, status);
   const lag::Wording wording = wording_of(diagnosis, o.name, context.access.command);
   if (context.json) {
     Json json;
@@ -233,6 +249,7 @@ int show_group(const Context& context, const GroupOptions& o) {
     print_line(headline(o.name, status));
     show_strategies(configs);
     show_verdict(wording);
+    show_deleted(diagnosis);
     if (status.online) {
       show_members(*status.online);
     }

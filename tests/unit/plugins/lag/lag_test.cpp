@@ -201,6 +201,36 @@ TEST_SUITE("lag") {
     CHECK(m.verdict() == "catching_up");
   }
 
+  TEST_CASE(
+      "where unconsumed messages are kept, only a consumer group that is away can lose them") {
+    Master m = with_backlog();
+    m.now.present.members = 0;
+    m.now.topics[0].keeps_unconsumed = true;
+    m.now.topics[0].retention_ms = 800'000;
+    CHECK(worded(m.facts()).text.ends_with(
+        "If it stays away for another 3 min, a filling disk can delete its unread messages of T."));
+    m.now.topics[0].retention_ms = 1000;
+    CHECK(m.verdict() == "offline");
+    CHECK(worded(m.facts()).commands.empty());
+    m.now.present.members = 1;
+    m.watch(kWindowS);
+    CHECK(m.verdict() == "stuck");
+    CHECK(!diagnose(m.facts()).abandonment);
+  }
+
+  TEST_CASE("what broker groups have deleted adds up, and one that cannot tell is not zero") {
+    Facts all;
+    merge(all, {.deleted = {{{"T", 5, 20}}}});
+    merge(all, {.deleted = {{{"U", 1, 30}, {"T", 2, 10}}}});
+    CHECK(worded(all).text ==
+          "Idle: no member is connected, and no message waits. Retention has deleted 8 of its "
+          "messages unconsumed.");
+    CHECK(all.deleted.value().front().last_ms == 20);
+    CHECK(!facts_in(proto::JsonDocument::parse("{}").value().root()).deleted);
+    merge(all, {.uncounted_broker = "old"});
+    CHECK(worded(all).text.ends_with("deleted at least 8 of its messages unconsumed."));
+  }
+
   TEST_CASE("broker groups add up, and a silent one hides no fault") {
     Master a = with_backlog("a");
     Master b = with_backlog("b");

@@ -52,6 +52,8 @@ struct Diagnosis {
   std::optional<TopicFacts>
       unmatched{};                    ///< the topic of which its filter has long matched nothing
   std::optional<std::string> keys{};  ///< of the stuck message, if the caller has read it
+  std::optional<TopicFacts> abandonment{};  ///< the topic that it abandons first by staying offline
+  std::int64_t deleted = 0;                 ///< the sum of Facts::deleted
 };
 
 Diagnosis diagnose(Facts facts);

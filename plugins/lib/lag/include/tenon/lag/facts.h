@@ -36,6 +36,15 @@ struct TopicFacts {
   double out_per_s = 0;
   /// The filter has matched none of so many last messages, at least. Absent: none has been read.
   std::optional<std::int64_t> unmatched{};
+  /// In place of expires_in_ms, where messages outlast their age until they are abandoned.
+  std::optional<std::int64_t> abandoned_in_ms{};
+};
+
+/// Messages of a topic that were deleted before the consumer group had consumed them.
+struct Deleted {
+  std::string topic{};
+  std::int64_t messages = 0;
+  std::int64_t last_ms = 0;
 };
 
 struct Facts {
@@ -53,11 +62,14 @@ struct Facts {
   Standstill unacked{};        ///< several popped messages are open, and hold nothing up
   Standstill unread{};         ///< no member has the message
   std::vector<TopicFacts> topics{};
+  std::optional<std::vector<Deleted>> deleted{};  ///< absent if no master has told
+  std::string uncounted_broker{};                 ///< a broker group whose share of that is lacking
 };
 
 /// Adds the facts of another broker group.
 void merge(Facts& all, const Facts& more);
 
+void write_deleted(proto::JsonWriter& out, const std::vector<Deleted>& deleted);
 void write_facts(proto::JsonWriter& out, const Facts& facts);
 /// Takes any JSON. What is absent or absurd gets a harmless value.
 Facts facts_in(const proto::JsonNode& node);

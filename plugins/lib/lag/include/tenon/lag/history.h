@@ -35,6 +35,7 @@ struct ObservedTopic {
   std::int64_t retention_ms = 0;            ///< 0 = age expires nothing
   std::vector<ObservedQueue> queues{};      ///< by id
   std::optional<std::int64_t> unmatched{};  ///< as in TopicFacts
+  bool keeps_unconsumed = false;            ///< beyond retention_ms
 };
 
 struct Observation {
