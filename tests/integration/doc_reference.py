@@ -70,7 +70,8 @@ def key_tables(keys: list[dict[str, str]]) -> str:
         if name:
             words = f" One of {', '.join(f'`{word}`' for word in key['words'])}." if key["words"] else ""
             rows = tables.setdefault(table, [row(f"`[{table}]`", "Default", "Meaning"), "|---|---|---|"])
-            rows.append(row(f"`{name}`", f"`{key['default']}`", key["doc"] + words))
+            default = f"`{key['default']}`" if key["default"] else "unset"
+            rows.append(row(f"`{name}`", default, key["doc"] + words))
     return "\n\n".join("\n".join(rows) for rows in tables.values())
 
 

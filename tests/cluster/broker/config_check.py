@@ -1,6 +1,7 @@
 """`tenon config check` and a start agree, warn of settings without effect, and tell a near miss the right word."""
 
 import json
+import re
 import sys
 from pathlib import Path
 
@@ -102,6 +103,7 @@ def without_effect(ctx):
         (slot("filter", "filter.sql92") * 2, "a second time"),
         (slot("filter", "filter.tag") + "[topics]\nproperty_filter = true", "without a [[filter]]"),
         (slot("feature", "feature.dedpu") + "required = false", 'did you mean "tenon.feature.dedup"'),
+        ("[retention]\nwaiting_reserved_hours = 0", "without keep_unconsumed = false in [retention]"),
         ('[peer]\nca = "ca.pem"', "without tls = true in [peer]"),
         ('[log.levels]\nbrokr = "debug"', 'did you mean "broker"'),
     ):
@@ -144,6 +146,63 @@ def flush(ctx):
     assert 'flush = "async"' in converted("flushDiskType=ASYNC_FLUSH")
     other = converted("flushDiskType=ASYNC_FLUSH\ntenon.storage.plugin=acme.store")
     assert "acme.store" in other and "flush" not in other, other
+
+
+def retention_of(broker):
+    settings = dict(line.split("=", 1) for line in broker.call(remoting.GET_CONFIG).body.decode().splitlines())
+    return settings["keepUnconsumed"], settings["cleanFileForciblyEnable"]
+
+
+@case("unconsumed")
+def unconsumed(ctx):
+    """Unconsumed messages stay unless a file says otherwise, and then the check says what that risks. A conversion
+    keeps the meaning."""
+    for name, text, keeps, forcibly in (
+        ("b.toml", "[retention]\nfile_reserved_hours = 48", "true", ""),
+        ("b.toml", "[retention]\nkeep_unconsumed = false\nclean_forcibly = false", "false", "false"),
+        ("b.toml", (Path(cluster.ROOT) / "tests/data/release-1.5.0/broker.toml").read_text(), "true", "true"),
+        ("b.conf", "brokerName=broker-a", "true", ""),
+        ("b.conf", "fileReservedTime=72", "false", ""),
+        ("b.conf", "fileReservedTime=48\nkeepUnconsumed=true", "true", ""),
+        ("b.conf", "fileReservedTime=48\ntenon.retention.keep_unconsumed=true", "true", ""),
+        ("b.conf", "cleanFileForciblyEnable=true", "true", "true"),
+    ):
+        broker = broker_of(ctx)
+        paths = [write(broker.folder, name, text)]
+        if name == "b.conf":
+            paths.append(write(broker.folder, "b.toml", run("tenon", "config", "convert", paths[0]).stdout))
+        for path in paths:
+            broker.path = path
+            result = run("tenon", "config", "check", "broker", path, env=broker.env)
+            risks = [result.stderr.count(words) for words in ("expire even if", "loses messages that are not")]
+            assert (result.returncode, risks) == (0, [keeps == "false", forcibly == "true"]), (text, result)
+            assert retention_of(broker.start()) == (keeps, forcibly), (text, path)
+            broker.stop()
+
+
+@case("unconsumed-by-reload")
+def unconsumed_by_reload(ctx):
+    broker = broker_of(ctx)
+    broker.path = write(broker.folder, "b.conf", "brokerName=broker-a")
+    broker.start()
+    for text, expected in (
+        ("cleanFileForciblyEnable=true", ("true", "true")),
+        ("fileReservedTime=72", ("false", "")),
+        ("cleanFileForciblyEnable=false", ("true", "false")),
+        ("", ("true", "")),
+    ):
+        write(broker.folder, "b.conf", f"brokerName=broker-a\n{text}")
+        hang_up(broker)
+        assert retention_of(broker) == expected, text
+
+
+@case("shipped-files-keep-unconsumed")
+def shipped_files(_):
+    risky = re.compile(r"keep_?unconsumed\W+false|fileReservedTime\s*[=:]|forcibly(enable)?\W+true", re.IGNORECASE)
+    files = [file for file in Path(cluster.ROOT, "configs").rglob("*") if file.is_file()]
+    lines = [(file.name, line) for file in files for line in file.read_text(errors="replace").splitlines()]
+    assert len(files) > 30 and risky.search("TENON_RETENTION__CLEAN_FORCIBLY: true")
+    assert [(name, line) for name, line in lines if risky.search(line.split("#")[0])] == []
 
 
 @case("near-misses")

@@ -44,6 +44,7 @@ constexpr Need kNeeds[] = {
     {"topics", "calc_filter_bitmap", "!tenon.store.memory"},
     {"topics", "expected_filter_groups bloom_error_pct", "topics.calc_filter_bitmap=true"},
     {"topics", "trace_topic_name", "topics.trace_topic=true"},
+    {"retention", "waiting_reserved_hours", "retention.keep_unconsumed=false"},
     {"send", "sync_flush", "!tenon.store.memory"},
     {"tenon.store.file",
      "queue_ext_file queue_ext_bitmap_bytes",
@@ -184,13 +185,24 @@ std::vector<std::string> idle_settings(const BrokerProgram& program) {
 
 std::vector<std::string> risky_settings(const BrokerProgram& program) {
   const std::set<std::string> facts = facts_of(program, list_keys(program));
-  if (!facts.contains("tenon.store.file.flush=\"async\"") || program.broker.sync_flush ||
-      facts.contains("tenon.replication.raft")) {
-    return {};
+  std::vector<std::string> out;
+  if (facts.contains("tenon.store.file.flush=\"async\"") && !program.broker.sync_flush &&
+      !facts.contains("tenon.replication.raft")) {
+    out.emplace_back(
+        "with flush = \"async\" (flushDiskType=ASYNC_FLUSH), a power cut loses the messages that "
+        "were acknowledged last; remove it to wait for the disk");
   }
-  return {
-      "with flush = \"async\" (flushDiskType=ASYNC_FLUSH), a power cut loses the messages that "
-      "were acknowledged last; remove it to wait for the disk"};
+  if (facts.contains("retention.clean_forcibly=true")) {
+    out.emplace_back(
+        "with clean_forcibly = true (cleanFileForciblyEnable=true), a disk above disk_force_pct "
+        "loses messages that are not consumed; remove it to delete only consumed ones");
+  }
+  if (facts.contains("retention.keep_unconsumed=false")) {
+    out.emplace_back(
+        "with keep_unconsumed = false, or a fileReservedTime in broker.conf, messages expire even "
+        "if they are not consumed; set keep_unconsumed = true (keepUnconsumed=true) to keep them");
+  }
+  return out;
 }
 
 }  // namespace tenon::app
