@@ -307,6 +307,7 @@ def conf_every_option(ctx):
         transactionCheckMax haTransferBatchSize haSendHeartbeatInterval haSlaveFallbehindMax haMaxGapNotInSync
         fileReservedTime endTransactionPoolQueueCapacity""".split()
     flags = "messageIndexEnable checkCRCOnRecover enableConsumeQueueExt enableLmq enableMultiDispatch useTLS".split()
+    flags.append("keepUnconsumed")
     folder = ctx.temp("files")
     text = (
         "".join(f"{k}=2048\n" for k in numbers)

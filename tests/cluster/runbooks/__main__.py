@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import types
 from pathlib import Path
 
 from tests import harness
@@ -12,19 +13,17 @@ from tests.harness.archive_site import LONG, Bucket, set_topic
 from tests.harness.audit import Ledger, audit, read_all, segment_path
 from tests.harness.findings import wait_found
 from tests.harness.pair import (
-    SEGMENT,
     SERVICE_NOT_AVAILABLE,
     SLAVE_NOT_AVAILABLE,
     TOPIC,
     Pair,
-    believe_clock,
-    inject_faults,
     log_min,
     route_of,
     states,
     succeeds,
 )
 from tests.harness.raft_group import CALM, STEADY, Group, details
+from tests.harness.small_disk import SmallSite
 from tests.harness.web import commit, committed, consumed, join
 
 GROUP = "billing"
@@ -223,34 +222,22 @@ def sends_fail(ctx, page):
 
 @runbook("disk-full")
 def disk_full(ctx, page):
-    """The disk reports 97 % until the segments of four days ago have been deleted."""
-    retention = {"file_reserved_hours": 168, "round_ms": 100, "disk_clean_pct": 75, "disk_full_pct": 90}
-    retention |= {"clean_forcibly": True, "disk_force_pct": 85}
-    broker = standalone(ctx, page, {"retention": retention}, inject_faults)
-    switch, ledger = broker.prepared, Ledger(TOPIC)
+    """A consumer group reads nothing, until a small disk is full of its messages."""
+    site = SmallSite(ctx, "alone", size=8 << 20, prepare=as_packaged)
+    site.fill_to(0)
+    broker = site.master()
+    broker.create_topic(TOPIC)
+    page.use(types.SimpleNamespace(address=site.namesrv), broker)
     create_consumer_group(broker)
     with broker.client() as c:
-        wait_for("old segments", lambda: done(c.send("Clicks", bytes(100_000), 0)) and broker.end() > 3 * SEGMENT)
-    ledger.fill(broker, 8)
-    switch("100-hours-ahead")
-    believe_clock(broker)
-    page.run("clean_forcibly = false", on=broker)
-    page.run("retention.clean_forcibly")
-    switch("disk-full")
-    wait_found(broker, "disk_full")
-    with broker.client() as c:
-        assert c.send(TOPIC, b"rejected", 0).code == SERVICE_NOT_AVAILABLE
+        wait_for("a rejection", lambda: c.send(TOPIC, bytes(16_000), 0).code == SERVICE_NOT_AVAILABLE, every=0)
     page.run("cluster status")
     page.run("du -", on=broker)
-    page.run("group list")
     assert log_min(broker) == 0
-    page.run("file_reserved_hours", on=broker)
-    page.run("retention.file_reserved_hours")
-    wait_for("the old segments are deleted", lambda: log_min(broker) == 3 * SEGMENT)
-    switch("disk-full", False)
+    page.run("reset-offset")
     page.run("cluster status")
-    ledger.fill(broker, 4)
-    assert audit(ledger, broker) == 12
+    with broker.client() as c:
+        done(c.send(TOPIC, b"taken", 0))
 
 
 @runbook("master-down")
