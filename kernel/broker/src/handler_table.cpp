@@ -54,7 +54,15 @@ ClaimDeps claim_deps(const Services& s) {
   const auto lend = [&s](const Request& request, const InspectorUser& use) {
     inspect(s, &request, use);
   };
-  return {s.config, s.log, s.features, s.role, s.interceptors, s.stats, s.offsets, lend};
+  return {s.config,
+          s.log,
+          s.features,
+          s.role,
+          s.interceptors,
+          s.stats,
+          s.offsets,
+          s.retention.outlook(),
+          lend};
 }
 
 }  // namespace tenon::broker

@@ -65,7 +65,7 @@ def fills_store(ctx, variant):
         wait_for("room comes back", lambda: shutil.disk_usage(disk.folder).free > 8 << 20)
         wait_for("sends are accepted", lambda: c.send(OTHER, b"x", 0).code == 0)
     wait_ended(broker, "archive_rejects_sends")
-    fails_with(refused, WAY_OUT)
+    fails_with(refused, "mostly with other files than its commit log")
     broker.wait_logged("has the archive on it", WAY_OUT)
 
 
@@ -142,7 +142,7 @@ def full_disks(ctx, variant):
     wait_expired(second_end, *nodes)
     for node in nodes:
         assert audit(kept, node) == 8
-    fails_with(refused, WAY_OUT)
+    fails_with(refused, "disk is 97% full" if master in switches else "no majority of the broker group has room")
 
 
 if __name__ == "__main__":

@@ -397,7 +397,7 @@ def damaged_segment(ctx):
 
 @in_both_modes("fault-disk-full")
 def disk_full(ctx, mode):
-    """Above its limit a slave stops acknowledging and a master rejects sends; both serve reads, and go on when there is
+    """Above its limit a slave still copies and a master rejects sends; both serve reads, and sends go on when there is
     room."""
     config = {"retention": {"round_ms": 100, "disk_full_pct": 90}}
     pair = Pair(
@@ -410,16 +410,12 @@ def disk_full(ctx, mode):
     at_master, at_slave = pair.prepared
     with pair.master.client() as c:
         wait_for("SEND_OK", lambda: pair.ledger.send(c).code == OK)
-        end = pair.settle().slave.end()
         at_slave("disk-full")
         pair.slave.wait_logged("disk is full")
-        assert pair.ledger.send(c).code in ((SLAVE_NOT_AVAILABLE, FLUSH_SLAVE_TIMEOUT) if mode == "sync" else (OK,))
-        wait_state(pair.slave, "refused")
-        assert pair.slave.end() == end and "full" in problem(pair.slave) and read_all(pair.slave.address, TOPIC)[0]
+        assert pair.ledger.send(c).code == OK
         at_master("disk-full")
         pair.master.wait_logged("disk is full")
         assert pair.ledger.send(c).code == SERVICE_NOT_AVAILABLE
-        at_slave("disk-full", False)
         pair.verify()
         at_master("disk-full", False)
         wait_for("SEND_OK again", lambda: pair.ledger.send(c).code == OK)

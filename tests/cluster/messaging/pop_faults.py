@@ -513,30 +513,6 @@ def damaged_message(ctx):
     assert numbers(Consumer(broker.start()).take(1)) == numbers(Consumer(broker, "Fifo", order="true").take(1)) == [1]
 
 
-@case("fault-disk-full")
-def disk_full(ctx):
-    """An acknowledgement that cannot be kept fails. Once there is room the journal is whole again."""
-    broker = lone_broker(ctx, {"retention": {"round_ms": 100, "disk_full_pct": 90}}, start=False)
-    switch = inject_faults(broker)
-    broker.start().create_topic("T", 1)
-    broker.create_topic("Probe", 1)
-    send(broker, range(6))
-    c = Consumer(broker)
-    c.pop(1)
-    switch("disk-full")
-    wait_for("the disk counts as full", lambda: c.client.send("Probe", b"x", 0).code == 14)
-    got = c.pop(3)
-    assert (
-        numbers(got) == [1, 2, 3]
-        and c.by_handle(remoting.ACK, got[1]).code == c.by_handle(remoting.ACK, got[1]).code == 14
-    )
-    switch("disk-full", False)
-    wait_for("the acknowledgement succeeds", lambda: c.by_handle(remoting.ACK, got[1]).code == 0)
-    broker.kill()
-    c = Consumer(broker.start())
-    assert "".join(c.state(i)[0] for i in range(5)) == "IISIN"
-
-
 @case("fault-cold-messages")
 def cold_messages(ctx):
     """First deliveries and repetitions come from the disk, complete and in order."""

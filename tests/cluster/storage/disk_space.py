@@ -25,7 +25,6 @@ from tests.harness.pair import (
     in_both_modes,
     inject_faults,
     succeeds,
-    wait_state,
 )
 from tests.harness.raft_group import BRISK, PLUGIN, STEADY, Group, details, raft
 from tests.harness.remoting import LOCK, SEND, UPDATE_OFFSET
@@ -117,14 +116,13 @@ def forcing_pair(ctx, mode):
 
 @in_both_modes("short")
 def short_pair(ctx, mode):
-    """A slave that is short of room falls behind and a master rejects sends; segments go only when both are short."""
+    """A slave that is short of room says so and a master rejects sends; segments go only when both are short."""
     pair, at_master, at_slave = forcing_pair(ctx, mode)
     at_slave("disk-full")
     keeps_all(pair.slave)
     with pair.master.client() as c:
         pair.ledger.send(c)
-    wait_state(pair.slave, "refused")
-    wait_found(pair.slave, "disk_full", "copies no messages")
+    wait_found(pair.slave, "disk_full", "may stop copying messages")
     at_slave("disk-full", False)
     wait_ended(pair.slave, "disk_full")
     pair.verify()

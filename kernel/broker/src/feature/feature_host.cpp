@@ -237,7 +237,8 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
   for (const auto& [name, on] : {std::pair<std::string_view, bool>{"doubt.records", lacks},
                                  {"doubt.content", doubts.has(Doubt::kContent)},
                                  {"doubt.tables", of_tables},
-                                 {"doubt.any", doubts.any()}}) {
+                                 {"doubt.any", doubts.any()},
+                                 {"retention.stops_producers", deps.log.stops_producers()}}) {
     if (key == name && number != nullptr) {
       *number = on ? 1 : 0;
       return TENON_OK;
@@ -258,7 +259,7 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
     std::string_view text{};
   };
   const BrokerConfig& c = deps.config;
-  const std::array<Setting, 26> settings{{
+  const std::array<Setting, 27> settings{{
       {"broker.name", 0, c.name},
       {"broker.cluster", 0, c.cluster},
       {"broker.broker_ip1", 0, deps.has_address ? std::string_view(deps.ip) : ""},
@@ -276,6 +277,7 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
       {"retention.file_reserved_hours", c.retention.file_reserved_hours.get()},
       {"retention.keep_unconsumed", c.retention.keep_unconsumed.get() ? 1 : 0},
       {"retention.disk_force_pct", c.retention.disk_force_pct.get()},
+      {"retention.disk_full_pct", c.retention.disk_full_pct.get()},
       {"replication.plugin", 0, deps.replication},
       {"transactions.reject_transaction_message", c.reject_transaction_message.get() ? 1 : 0},
       {"transactions.transaction_op_batch_ms", c.transaction_op_batch_ms},

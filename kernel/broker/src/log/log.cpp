@@ -198,7 +198,7 @@ tenon_status Log::refusal(Gate needed) const noexcept {
   const tenon_status ready =
       commits() ? replication_->ready(replication_.self, log_bounds().end) : tenon_status{TENON_OK};
   if (ready >= 0) {
-    return TENON_OK;
+    return reserve_.is_full() ? TENON_FULL : TENON_OK;
   }
   return ready == TENON_NOT_LEADER || ready == TENON_FULL ? ready : tenon_status{TENON_BUSY};
 }
@@ -211,9 +211,7 @@ void Log::append(std::span<tenon_record> records,
   while (paused_) {
     resumed_.wait(lock);
   }
-  if (const tenon_status refused = refusal(Gate::kBroker);
-      refused < 0 && (refused != TENON_FULL || records.size() != 1 ||
-                      (records[0].flags & TENON_RECORD_DELETIONS) == 0)) {
+  if (const tenon_status refused = refusal(Gate::kBroker); refused < 0 && refused != TENON_FULL) {
     set_all(results, refused);
     return;
   }
@@ -276,12 +274,30 @@ bool Log::try_append(std::span<tenon_record> records,
        std::ranges::any_of(records, [this](const auto& r) { return names_held_lmq(r); }))) {
     return false;
   }
-  if (refused < 0) {
+  if (refused == TENON_FULL) {
+    append_locked(records, results, admission, &reserve_);
+  } else if (refused < 0) {
     set_all(results, refused);
   } else {
+    reserve_.refill();
     append_locked(records, results, admission);
   }
   return true;
+}
+
+bool Log::stops_producers() const noexcept {
+  return reserve_.is_full() ||
+         (commits() && replication_->ready(replication_.self, log_bounds().end) == TENON_FULL);
+}
+
+tenon_status Log::retention(const tenon_retention* policy,
+                            tenon_retention_result* result,
+                            tenon_error* error) const noexcept {
+  const tenon_status status = call(storage_->retention, policy, result, error);
+  if (status >= 0) {
+    reserve_.review(*result, config_.retention.disk_full_pct);
+  }
+  return status;
 }
 
 bool Log::names_held_lmq(const tenon_record& record) const noexcept {
@@ -301,19 +317,22 @@ bool Log::names_held_lmq(const tenon_record& record) const noexcept {
 
 void Log::append_locked(std::span<tenon_record> records,
                         std::span<tenon_append_result> results,
-                        Admission* admission) noexcept {
+                        Admission* admission,
+                        Reserve* reserve) noexcept {
   const host::ThreadTag appending(TENON_AT_APPEND);
   TENON_CHECK(!paused_, "nothing is appended while the gate is paused");
   TENON_CHECK(results.size() == records.size(),
               "{} results for {} records",
               results.size(),
               records.size());
-  if (held_topics_.empty() && admission == nullptr) {
+  if (held_topics_.empty() && admission == nullptr && reserve == nullptr) {
     store(records, results);
   } else {
     for (std::size_t i = 0; i < records.size(); ++i) {
       if (held_topics_.contains(host::text(records[i].topic)) || names_held_lmq(records[i])) {
         set_all(results.subspan(i, 1), TENON_NOT_READY);
+      } else if (reserve != nullptr && !reserve->admits(records[i])) {
+        set_all(results.subspan(i, 1), TENON_FULL);
       } else if (admission == nullptr || admission->admit(i, results[i])) {
         if ((records[i].flags & kSplitBatch) != 0) {
           results[i] =
@@ -323,6 +342,9 @@ void Log::append_locked(std::span<tenon_record> records,
         }
         if (admission != nullptr && results[i].status >= 0) {
           admission->appended(i, results[i]);
+        }
+        if (reserve != nullptr) {
+          reserve->take(results[i].bytes);
         }
       }
     }

@@ -5,6 +5,7 @@
 
 #include "log/gate_pass.h"
 #include "log/log_view.h"
+#include "log/reserve.h"
 #include "log/waiters.h"
 
 #include "tenon/abi/plugin.h"
@@ -135,11 +136,14 @@ class Log final : public LogView, public host::StorageEvents {
   [[nodiscard]] tenon_append_result put(const proto::MessageRecord& m,
                                         tenon_queue queue = 0) noexcept;
   /// The same for sends of clients, but gives up if others have the lock for `patience`, the gate is
-  /// paused or too much is uncommitted. @return false: nothing happened
+  /// paused or too much is uncommitted. While producers are stopped, the sends that the Reserve does
+  /// not admit get TENON_FULL. @return false: nothing happened
   [[nodiscard]] bool try_append(std::span<tenon_record> records,
                                 std::span<tenon_append_result> results,
                                 std::chrono::microseconds patience,
                                 Admission* admission = nullptr) noexcept;
+  /// Whether this disk is full, or the replication finds no room. The broker's own puts go on.
+  bool stops_producers() const noexcept;
   /// For an Admission, which has the lock.
   bool is_held(std::string_view topic) const noexcept { return held_topics_.contains(topic); }
   /// Whether one append has held the lock for longer than the limit (spec: broker §3.2).
@@ -224,9 +228,7 @@ class Log final : public LogView, public host::StorageEvents {
   }
   tenon_status retention(const tenon_retention* policy,
                          tenon_retention_result* result,
-                         tenon_error* error) const noexcept {
-    return call(storage_->retention, policy, result, error);
-  }
+                         tenon_error* error) const noexcept;
   Result<> seed_queue(std::string_view topic, std::uint32_t queue_id, std::int64_t next);
   /// Offers the storage another broker's copy of a range of damage().
   Result<> repair(std::uint64_t phys, std::string_view copy);
@@ -264,12 +266,13 @@ class Log final : public LogView, public host::StorageEvents {
   bool flushes_synchronously() const noexcept { return (info_.flags & TENON_INFO_SYNC_FLUSH) != 0; }
   void show_end(std::uint64_t end) noexcept;
   void finish_admitted();
-  /// Why nothing can be appended now, or TENON_OK. With the lock.
+  /// Why nothing can be appended now, or TENON_OK; TENON_FULL stops only producers. With the lock.
   tenon_status refusal(Gate needed) const noexcept;
   bool names_held_lmq(const tenon_record& record) const noexcept;  ///< with the lock
   void append_locked(std::span<tenon_record> records,
                      std::span<tenon_append_result> results,
-                     Admission* admission) noexcept;
+                     Admission* admission,
+                     Reserve* reserve = nullptr) noexcept;
   void store(std::span<tenon_record> records, std::span<tenon_append_result> results) noexcept;
 
   const BrokerConfig& config_;
@@ -301,6 +304,7 @@ class Log final : public LogView, public host::StorageEvents {
   std::atomic<std::int32_t> admitted_{0};
   std::atomic<bool> failed_{false};  ///< after a fault or a stop the gate stays closed
   std::atomic<Tenure> tenure_{0};
+  mutable Reserve reserve_{};  ///< retention() keeps it informed
 
   Waiters for_disk_{};
   Waiters for_replicas_{};

@@ -73,7 +73,7 @@ Reply claimed_reply(const ClaimDeps& s,
   reply.owned_fields = std::move(served.fields);
   reply.body = std::move(served.body);
   if (served.append_status < 0) {
-    PutFailure failure = put_failure(served.append_status, s.config, s.log, s.role);
+    PutFailure failure = put_failure(served.append_status, s.config, s.log, s.role, s.outlook);
     reply.code = failure.code;
     if (reply.remark.empty()) {
       reply.remark = std::move(failure.remark);

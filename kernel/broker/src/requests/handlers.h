@@ -22,6 +22,7 @@ namespace tenon::broker {
 
 struct Advertised;
 class Consumers;
+class DiskOutlook;
 class Features;
 class Filters;
 class Groups;
@@ -170,6 +171,7 @@ struct ClaimDeps {
   const host::Interceptors& interceptors;
   Stats& stats;
   Offsets& offsets;
+  const DiskOutlook& outlook;
   std::function<void(const Request&, const InspectorUser&)> inspect;
 };
 /// Adds the codes that features claim. @return kInvalid for one that the broker serves itself

@@ -227,7 +227,7 @@ void PullProcessor::report_moved(const PullHeader& header, std::int64_t next_off
   const bool taken = s_.workers.post(
       Workers::Lane::kAdmin, [this, body = std::move(body), properties = std::move(properties)] {
         const TopicPtr topic = s_.topics.find(kOffsetMovedTopic);
-        if (topic == nullptr) {
+        if (topic == nullptr || s_.log.stops_producers()) {
           return;
         }
         proto::MessageRecord m;

@@ -164,6 +164,10 @@ std::string ReplyProcessor::store(const Pending& reply, std::int64_t& queue_offs
     log_debug("broker", "a reply is too large to be stored topic={}", h.topic);
     return {};
   }
+  if (s_.log.stops_producers()) {
+    log_debug("broker", "a reply is not stored on a full disk topic={}", h.topic);
+    return {};
+  }
   proto::MessageRecord m;
   m.queue_id = reply.queue_id;
   m.flag = h.flag;

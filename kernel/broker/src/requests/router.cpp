@@ -136,7 +136,8 @@ SendDeps send_deps(const Services& s) {
           s.workers,
           s.stats,
           s.features,
-          s.role};
+          s.role,
+          s.retention.outlook()};
 }
 
 ReplyDeps reply_deps(const Services& s) {

@@ -69,7 +69,8 @@ void SendProcessor::add(IoState& io, const Request& request, int attempt) {
     return;
   }
   if (s_.log.is_replica()) {  // before a topic is created for it
-    const PutFailure failure = put_failure(TENON_NOT_LEADER, s_.config, s_.log, s_.role);
+    const PutFailure failure =
+        put_failure(TENON_NOT_LEADER, s_.config, s_.log, s_.role, s_.outlook);
     refuse(request, failure.code, failure.remark);
     return;
   }

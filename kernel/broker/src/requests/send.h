@@ -44,6 +44,7 @@ struct SendDeps : SendCheckDeps {
   Stats& stats;
   const Features& features;
   Role& role;
+  const DiskOutlook& outlook;
 };
 
 class SendProcessor {
@@ -185,6 +186,7 @@ struct PutFailure {
 PutFailure put_failure(tenon_status status,
                        const BrokerConfig& config,
                        const Log& log,
-                       const Role& role);
+                       const Role& role,
+                       const DiskOutlook& outlook);
 
 }  // namespace tenon::broker

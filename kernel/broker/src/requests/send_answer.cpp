@@ -36,6 +36,14 @@ std::int32_t response_code(PutOutcome outcome) noexcept {
   return Code::kSystemError;
 }
 
+std::string cause_of_full(const Log& log, const DiskOutlook& outlook) {
+  if ((log.log_bounds().health & TENON_HEALTH_DISK_FULL) != 0) {
+    return outlook.why_full();
+  }
+  return log.stops_producers() ? "no majority of the broker group has room on its disk"
+                               : "the storage is at a limit, which the broker's log names";
+}
+
 /// Counts neighbouring sends to one topic together.
 class TopicRun {
  public:
@@ -70,7 +78,8 @@ class TopicRun {
 PutFailure put_failure(tenon_status status,
                        const BrokerConfig& config,
                        const Log& log,
-                       const Role& role) {
+                       const Role& role,
+                       const DiskOutlook& outlook) {
   switch (static_cast<Errc>(status)) {
     case Errc::kInvalid:
     case Errc::kLimit:
@@ -83,9 +92,7 @@ PutFailure put_failure(tenon_status status,
     case Errc::kFull:
       return {Code::kServiceNotAvailable,
               fmt::format(remark::kServiceNotAvailable, log.disk_ratios()) +
-                  " If this disk or those of most replicas are full: shorten the retention of "
-                  "archived topics or delete them, repair a failing archive, or lower "
-                  "retention.file_reserved_hours. The log of the broker says what is full."};
+                  " The cause: " + cause_of_full(log, outlook) + "."};
     case Errc::kNotReady:
     case Errc::kClosed:
       return {Code::kServiceNotAvailable,
@@ -254,7 +261,7 @@ void SendProcessor::write_answer(std::string& out,
 void SendProcessor::answer_failed(const net::ConnectionPtr& connection,
                                   const PendingSend& send,
                                   tenon_status status) const {
-  const PutFailure failure = put_failure(status, s_.config, s_.log, s_.role);
+  const PutFailure failure = put_failure(status, s_.config, s_.log, s_.role, s_.outlook);
   s_.stats.rejections().count(failure.code, 1);
   if (send.oneway) {
     return;

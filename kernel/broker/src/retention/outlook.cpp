@@ -58,6 +58,9 @@ std::string ways_to_let_go(const LogHold& hold) {
         "--all",
         group);
   }
+  if (hold.kind == LogHold::Kind::kDeadLetters) {  // The undeliverable ones have no group.
+    return "add space, or wait until they expire";
+  }
   return "add space, or wait until they are delivered; tenon waiting lists and recalls them";
 }
 
@@ -140,7 +143,7 @@ void DiskOutlook::list_findings(std::vector<Finding>& out) const {
                                      : std::min<std::int64_t>(config_.disk_force_pct, full_pct);
   const bool forces_first = forcibly == OptionalFlag::kTrue && limit_pct < full_pct;
   const std::string_view effect =
-      log_.is_replica() ? "this replica copies no messages" : "sends are rejected";
+      log_.is_replica() ? "this replica may stop copying messages" : "sends are rejected";
   constexpr const char* kRemedy = "add space, or find what takes it";
   const std::scoped_lock lock(mutex_);
   if (is_full) {

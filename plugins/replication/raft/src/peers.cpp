@@ -102,8 +102,8 @@ bool Peers::is_outsider() const {
   return rejected && live_leader() == 0;
 }
 
-/// No majority has room. The leader then appends only what makes room, and full nodes that are needed
-/// to commit that go beyond their limit.
+/// No majority has room. The leader then rejects producers, and full nodes go beyond their limit to
+/// commit what works the backlog off.
 bool Peers::group_lacks_room() const {
   int balance = 0;
   bool any_full = false;

@@ -279,8 +279,7 @@ void RaftPlugin::refresh_view() {
           {.id = id, .address = options_.settings.peers.at(id), .state = TENON_PEER_CONNECTING});
     }
   }
-  const std::uint64_t limit = next->lacks_room ? 0 : options_.max_uncommitted_bytes;
-  if (uncommitted_limit_.exchange(limit) != limit && limit == 0) {
+  if (!lacks_room_.exchange(next->lacks_room) && next->lacks_room) {
     host_.warn("no majority of the group has room on its disk, so sends are rejected");
   }
   set_gauge(*term_gauge_, next->term);
@@ -337,8 +336,10 @@ tenon_status RaftPlugin::ready(std::uint64_t) {
   if (!broker_->leading()) {
     return TENON_NOT_LEADER;
   }
-  const std::uint64_t limit = uncommitted_limit_.load(std::memory_order_relaxed);
-  return broker_->uncommitted_bytes() < limit ? TENON_OK : limit == 0 ? TENON_FULL : TENON_BUSY;
+  if (broker_->uncommitted_bytes() >= options_.max_uncommitted_bytes) {
+    return TENON_BUSY;
+  }
+  return lacks_room_.load(std::memory_order_relaxed) ? TENON_FULL : TENON_OK;
 }
 
 tenon_status RaftPlugin::peers(tenon_peer* out,

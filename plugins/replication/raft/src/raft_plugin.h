@@ -132,8 +132,7 @@ class RaftPlugin {
   bool ended_ = false;
   bool port_is_open_ = false;
   std::set<std::string> logged_waits_;  ///< contact with a peer may come and go many times
-  /// Appends are taken below so many uncommitted bytes; 0 while the group lacks room.
-  std::atomic<std::uint64_t> uncommitted_limit_ = 0;
+  std::atomic<bool> lacks_room_ = false;
   std::mutex view_mutex_;
   std::shared_ptr<const View> view_ = std::make_shared<View>();
   std::int64_t* term_gauge_ = nullptr;

@@ -33,7 +33,8 @@ bool Store::forget_all() {
   const std::scoped_lock sync(flusher_.sync_mutex());
   set_positions(0);
   status_.forget_failure();
-  appender_.set_disk_full(false);
+  full_at_log_bytes_.reset();
+  appender_.set_copy_limit(TENON_NO_LIMIT);
   appender_.expect_room();
   lock_.unlock();
   return true;

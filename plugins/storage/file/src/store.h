@@ -174,7 +174,7 @@ class Store {
   void record_expired_queues(std::uint64_t log_min);
   void trim_queue(ConsumeQueue& queue);
   void trim_wiped_queues();
-  void set_disk_full(const tenon_retention& p, std::uint32_t use);
+  void set_disk_full(const tenon_retention& p, std::uint32_t use, std::uint64_t disk_bytes);
   void report_held(std::size_t files);
 
   // store_read.cpp
@@ -257,8 +257,10 @@ class Store {
   std::mutex retention_mutex_{};  ///< one round of retention, or a reset
   std::mutex origins_mutex_{};    ///< one deletion or seed, or a cut of the log
   std::atomic<std::uint64_t> floor_{TENON_NO_LIMIT};
-  SegmentAge segment_age_{};         ///< by retention_mutex_
-  std::set<tenon_queue> wiped_{};    ///< see trim_queue(); by retention_mutex_
+  SegmentAge segment_age_{};       ///< by retention_mutex_
+  std::set<tenon_queue> wiped_{};  ///< see trim_queue(); by retention_mutex_
+  /// The size of the log when the disk became full; by retention_mutex_.
+  std::optional<std::uint64_t> full_at_log_bytes_{};
   std::uint64_t held_since_ns_ = 0;  ///< readers hold deleted files; by retention_mutex_
 };
 

@@ -238,7 +238,7 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
 struct Store::Pressure {
   bool clean = false;  ///< expired files go at any hour
   bool force = false;  ///< the oldest go whatever their age
-  bool full = false;   ///< appends are refused
+  bool full = false;   ///< the host rejects producers
 };
 
 Store::Pressure Store::pressure_of(const tenon_retention& p, std::uint32_t use) {
@@ -251,15 +251,27 @@ Store::Pressure Store::pressure_of(const tenon_retention& p, std::uint32_t use) 
   return pressure;
 }
 
-void Store::set_disk_full(const tenon_retention& p, std::uint32_t use) {
+/// A replica cannot tell its master's producers from the work on a backlog. So on a full disk its log
+/// grows by half of the room that was left, and the other half is for the backlog after a failover.
+void Store::set_disk_full(const tenon_retention& p, std::uint32_t use, std::uint64_t disk_bytes) {
   const bool full = pressure_of(p, use).full;
-  if (!appender_.set_disk_full(full)) {
+  const bool was_full = full_at_log_bytes_.has_value();
+  if (full) {
+    const std::uint64_t log_bytes = log_.end() - log_.min();
+    const std::uint64_t room = disk_bytes / 10'000 * (10'000 - use);
+    full_at_log_bytes_ = full_at_log_bytes_.value_or(log_bytes);
+    appender_.set_copy_limit(log_.min() + (*full_at_log_bytes_ + log_bytes + room) / 2);
+  } else {
+    full_at_log_bytes_.reset();
+    appender_.set_copy_limit(TENON_NO_LIMIT);
+  }
+  if (full == was_full) {
     return;
   }
   const double percent = use / 100.0;
   if (full) {
     host_.log(LogLevel::kError,
-              "disk is full, messages are refused; make room or keep them for less long root={} "
+              "disk is full, producers are rejected root={} "
               "used_pct={:.2f} disk_full_pct={}",
               options_.root,
               percent,
@@ -279,9 +291,9 @@ tenon_status Store::retention(const tenon_retention* p,
   tenon_retention_result result{};
   DiskUse use = measure_disks(options_);
   const Pressure pressure = pressure_of(*p, use.whole);
-  set_disk_full(*p, use.whole);
-  if (use.known && use.whole < 10'000) {
-    appender_.expect_room();  // the next append tells; a replica tries none while this is set
+  set_disk_full(*p, use.whole, use.bytes);
+  if (use.whole < 10'000) {
+    appender_.expect_room();  // the next append tells; few are tried while this is set
   }
   if (log_.spread() != nullptr) {
     log_.spread()->set_full(
@@ -309,7 +321,7 @@ tenon_status Store::retention(const tenon_retention* p,
     }
     dispatcher_.publish(TENON_CHANGED_MIN_PHYS);
     use = measure_disks(options_);
-    set_disk_full(*p, use.whole);
+    set_disk_full(*p, use.whole, use.bytes);
   }
   trim_wiped_queues();
   report_held(log_.files().reap());

@@ -240,8 +240,7 @@ TEST_SUITE("store_file/retention") {
     }
   }
 
-  TEST_CASE(
-      "above 90 % messages are refused, dispatch goes on, and all is well when space is back") {
+  TEST_CASE("above 90 % the store reports a full disk until space is back, and takes appends") {
     const ProbedDisk disk;
     Full f(1);
     Message m;
@@ -252,14 +251,10 @@ TEST_SUITE("store_file/retention") {
     g_used_x100 = 9001;
     const auto r = f.clean(0);
     CHECK((r.health & TENON_HEALTH_DISK_FULL) != 0);
-    const std::uint64_t end = f.store.log().end;
-    CHECK(f.store.append(m).status == TENON_FULL);
-    CHECK(f.store.log().end == end);
-    CHECK(f.store.log().dispatched == end);
+    CHECK(f.store.append(m).status == TENON_OK);
     CHECK(f.store.fetch(0, 300).size() == 300);  // reading goes on
     CHECK(f.host.log_text().find("disk is full") != std::string::npos);
-    f.clean(0);  // the state does not flicker
-    CHECK(f.store.append(m).status == TENON_FULL);
+    CHECK((f.store.log().health & TENON_HEALTH_DISK_FULL) != 0);  // the append has not ended it
     g_used_x100 = 9000;
     CHECK((f.clean(0).health & TENON_HEALTH_DISK_FULL) == 0);
     CHECK(f.store.append(m).status == TENON_OK);

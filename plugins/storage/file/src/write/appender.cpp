@@ -1,7 +1,6 @@
 #include "write/appender.h"
 
 #include "tenon/base/endian.h"
-#include "tenon/plugin/deletion_record.hpp"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/properties.h"
 #include "tenon/store/light_queues.h"
@@ -16,26 +15,6 @@ namespace tenon::store_file {
 
 namespace {
 constexpr std::uint32_t kBatchFlags = std::uint32_t{TENON_RECORD_BATCH} | TENON_RECORD_INNER_BATCH;
-
-/// Whether a piece of the master's log has only what lets segments go: deletions, and the archive's
-/// markers. The log does not say which records had TENON_RECORD_DELETIONS.
-bool only_makes_room(const tenon_bytes& piece) {
-  for (std::span<const std::uint8_t> rest(piece.ptr, piece.len); !rest.empty();) {
-    const store::FrameHead head = store::peek_frame(rest);
-    if (head.kind == store::FrameKind::kNone || head.bytes == 0 || head.bytes > rest.size()) {
-      return false;
-    }
-    if (head.kind == store::FrameKind::kRecord) {
-      const auto record = store::parse_record(rest.first(head.bytes), false);
-      const std::string_view topic = record ? record.value().topic : "";
-      if (topic != plugin::kDeletionsTopic && topic != "TENON_ARCHIVE") {
-        return false;
-      }
-    }
-    rest = rest.subspan(head.bytes);
-  }
-  return true;
-}
 
 /// A failure of the whole store ends the batch; anything else concerns one record.
 bool is_store_wide(tenon_status s) noexcept {
@@ -204,15 +183,11 @@ tenon_status Appender::append(const tenon_record* recs,
   batch.now_ms = host_.wall_ms();
   tenon_status whole = status_.is_active() ? status_.failure() : TENON_CLOSED;
   const bool deletes = n == 1 && (recs->flags & TENON_RECORD_DELETIONS) != 0;
-  if (disk_full_.load(std::memory_order_relaxed) && !deletes) [[unlikely]] {
-    whole = whole == TENON_OK ? TENON_FULL : whole;
-  }
   if (whole != TENON_OK) [[unlikely]] {
     plugin::fail(err,
                  whole,
-                 whole == TENON_FULL     ? "the disk is fuller than retention allows; make room"
-                 : whole == TENON_CLOSED ? "the store is closed"
-                                         : "the store has failed earlier, see the log");
+                 whole == TENON_CLOSED ? "the store is closed"
+                                       : "the store has failed earlier, see the log");
   }
   if (whole == TENON_OK && log_.frame_end() != log_.end()) [[unlikely]] {
     whole = plugin::fail(err, TENON_CONFLICT, "the log ends in a part of a replicated record");
@@ -267,7 +242,7 @@ tenon_status Appender::append(const tenon_record* recs,
     }
     *TENON_AT_MUT(tenon_append_result, out, out_stride, i) = result;
   }
-  if (whole == TENON_FULL && !disk_full_.load(std::memory_order_relaxed)) {
+  if (whole == TENON_FULL) {
     append_full_.store(true, std::memory_order_relaxed);
   } else if (batch.records > 0) {
     append_full_.store(false, std::memory_order_relaxed);
@@ -324,12 +299,10 @@ tenon_status Appender::append_raw(std::uint64_t phys,
             "bytes of position {} do not continue the log, which ends at {}", phys, log_.end()));
   }
   // Who sets a visible limit has promised the bytes to others already, and looks at the health before.
-  if (disk_full_.load(std::memory_order_relaxed) && dispatcher_.visible_limit() == TENON_NO_LIMIT &&
-      !std::all_of(pieces, pieces + n, only_makes_room)) {
+  if (phys >= copy_limit_.load(std::memory_order_relaxed) &&
+      dispatcher_.visible_limit() == TENON_NO_LIMIT) {
     return plugin::fail(
-        err,
-        TENON_FULL,
-        "the disk is fuller than retention allows; make room, or keep messages for less long");
+        err, TENON_FULL, "the disk is full, and its last room is kept for a failover; add space");
   }
   expect_sync_if(false);
   log_.set_raw_end(TENON_NO_LIMIT);  // the follower may see the bytes before this call goes on

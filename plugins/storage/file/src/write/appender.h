@@ -51,12 +51,13 @@ class Appender {
                           tenon_error* err);
   static void survey_batch(tenon_record* batch, void* notes, std::size_t notes_bytes);
 
-  /// Refuses appends, by the policy of retention. @return whether that is a change
-  bool set_disk_full(bool full) noexcept {
-    return disk_full_.exchange(full, std::memory_order_relaxed) != full;
+  /// While the disk is above its limit, append_raw() takes nothing from this position on; else it is
+  /// TENON_NO_LIMIT.
+  void set_copy_limit(std::uint64_t phys) noexcept { copy_limit_.store(phys); }
+  /// The disk is above its limit, or the last append found no space.
+  bool is_full() const noexcept {
+    return copy_limit_.load() != TENON_NO_LIMIT || append_full_.load();
   }
-  /// That, or the last append found no space.
-  bool is_full() const noexcept { return disk_full_.load() || append_full_.load(); }
   void expect_room() noexcept { append_full_.store(false); }
   /// For how long the append that is running has done so; 0 if none is.
   std::int64_t busy_ms() const noexcept {
@@ -171,7 +172,7 @@ class Appender {
 
   std::atomic<std::int64_t> append_since_ms_{0};  ///< 0 = no append is running
   std::atomic<std::uint64_t> appended_records_{0};
-  std::atomic<bool> disk_full_{false};
+  std::atomic<std::uint64_t> copy_limit_{TENON_NO_LIMIT};
   std::atomic<bool> append_full_{false};
 
   // The append sequence's.
