@@ -42,11 +42,14 @@ std::set<std::string> Readers::consumable_topics() const {
 
 std::vector<Reader> Readers::of(std::string_view topic) const {
   std::vector<Reader> readers;
+  const std::string nameless_lite = std::string(kLightPrefix) + '$' + std::string(topic) + '$';
   for (const std::string& group : offsets.groups_of(topic)) {
     const Consumers::PullView view = consumers.pull_view(group, topic);
     const bool broadcasts = group.ends_with(kBroadcastSuffix) ||
                             (view.online && view.model == proto::MessageModel::kBroadcasting);
-    if (!broadcasts && !proto::is_system_group(group)) {
+    // Trap: a group that reads lite topics has an offset in their parent that never moves.
+    const bool reads_lite = !offsets.queues_of(group, nameless_lite).empty();
+    if (!broadcasts && !reads_lite && !proto::is_system_group(group)) {
       readers.push_back({group, offsets.queues_of(group, topic)});
     }
   }

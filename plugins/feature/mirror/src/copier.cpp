@@ -414,6 +414,9 @@ Result<> Copier::follow(const Place& at, Messages run) {
   TENON_CHECK(at.topic.phase == Phase::kFollowing && run.front().queue_offset == queue.next,
               "{} gets a copy out of turn",
               at.name);
+  if (local_.is_full()) {
+    return unstorable(TENON_FULL, queue.next);
+  }
   const proto::HostAddr here = local_.broker().store_host();
   std::vector<tenon_record> records;
   std::vector<std::uint64_t> offsets;
@@ -481,7 +484,9 @@ tenon_status Copier::narrow_gap(const Place& at, tenon_record record) {
 /// Messages are appended singly, since without fixed offsets one could overtake another that failed.
 Result<> Copier::collect(const Place& at, const proto::MessageView& message) {
   tenon_status status = TENON_UNCHANGED;
-  if (at.waits) {
+  if (local_.is_full()) {
+    status = TENON_FULL;
+  } else if (at.waits) {
     status = waiting_.keep(message);
   } else if (!at.topic.group.empty() || !waiting_.recalls().has(message)) {
     proto::MessageRecord m = local_copy(message, local_.broker().store_host());

@@ -120,6 +120,7 @@ class MirrorFeature {
                            local_.emplace(broker),
                            inbox_,
                            latest_,
+                           wanted_below_,
                            fmt::format("{:x}{:x}", random(), random())});
     broker.declare_topic(kStateTopic, 0);
     broker.declare_topic(kWaitingTopic, 0);
@@ -233,7 +234,8 @@ class MirrorFeature {
     }
   }
 
-  void holds(const tenon_queue_sink* out) { hold_waiting(broker_->log(), *out); }
+  void holds(const tenon_queue_sink* out) { hold_log(*broker_, *out); }
+  void relieve(const tenon_relief* relief) { wanted_below_ = relief->below; }
 
   void list_findings(const plugin::FindingSink& out) const {
     tls::put_findings(out);
@@ -273,6 +275,7 @@ class MirrorFeature {
   std::optional<Local> local_{};
   Inbox inbox_{};
   LatestReport latest_{};
+  std::atomic<std::uint64_t> wanted_below_{0};
   std::optional<Shared> shared_{};
   std::atomic<bool> leads_{false};
   std::thread thread_{};

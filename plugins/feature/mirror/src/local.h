@@ -28,6 +28,8 @@ class Local {
   std::int64_t retention_ms() const {
     return broker_.number("retention.file_reserved_hours") * kRetentionHourMs;
   }
+  /// The mirror is a producer here, so it copies nothing while the disk is full.
+  bool is_full() const noexcept { return broker_.flag("retention.stops_producers"); }
   std::optional<proto::TopicConfig> topic(std::string_view name) const;
   std::optional<proto::SubscriptionGroupConfig> group(std::string_view name) const;
   std::set<std::string> marked_topics() const;  ///< These topics have the attribute `mirror`.

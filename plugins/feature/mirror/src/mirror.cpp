@@ -263,6 +263,19 @@ Result<> Mirror::finish() {
   return save_order();
 }
 
+/// The call stores at the end of the log what holds the part that retention wants to delete.
+Result<> Mirror::relieve() {
+  const std::uint64_t below = shared_.wanted_below;
+  if (below == relieved_below_ || !unreadable_.empty()) {
+    return ok();
+  }
+  TENON_TRY(state_.is_active() ? waiting_.carry(below) : ok());
+  const bool is_in_the_way = saved_end_ <= below && local_.end_of(kStateTopic, 0) > 0;
+  TENON_TRY(state_.changed || is_in_the_way ? save() : ok());
+  relieved_below_ = below;
+  return ok();
+}
+
 void Mirror::run() {
   Inbox& inbox = shared_.inbox;
   // The queues must first show what an earlier Mirror of this tenure has stored.
@@ -291,6 +304,8 @@ void Mirror::run() {
         const Result<> followed = round();
         done = done ? followed : done;
       }
+      const Result<> relieved = relieve();  // It needs no source.
+      done = done ? relieved : done;
       round_due = !done && done.error().code == Errc::kCancelled;
       if (!round_due) {
         problem_ = done ? "" : done.error().detail;

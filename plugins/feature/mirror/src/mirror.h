@@ -12,6 +12,7 @@
 #include "state.h"
 #include "waiting.h"
 
+#include <atomic>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -25,6 +26,8 @@ struct Shared {
   Local& local;
   Inbox& inbox;
   LatestReport& latest;
+  /// Retention wants to delete the log in front of this position.
+  const std::atomic<std::uint64_t>& wanted_below;
   std::string instance;  ///< This random id lets a broker detect that it is its own source.
 };
 
@@ -44,6 +47,7 @@ class Mirror {
   Result<> locate(const Patterns& topics);
   Result<> round();
   Result<> finish();
+  Result<> relieve();
   std::uint64_t now_ns() const noexcept { return local_.broker().mono_ns(); }
   std::int64_t wall_ms_at(std::uint64_t ns) const noexcept {
     return local_.broker().wall_ms() - static_cast<std::int64_t>((now_ns() - ns) / 1'000'000);
@@ -132,6 +136,7 @@ class Mirror {
   std::string checked_master_{};
   std::uint64_t saved_end_ = 0;
   std::uint64_t saved_ns_ = 0;
+  std::uint64_t relieved_below_ = 0;
   std::uint64_t ticked_ns_ = 0;
   std::uint64_t published_ns_ = 0;
   std::uint64_t round_ns_ = 0;             ///< The last round ended at this time.

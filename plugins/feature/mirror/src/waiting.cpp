@@ -5,6 +5,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/base/text.h"
+#include "tenon/feature/dispatch.h"
 #include "tenon/feature/holds.h"
 #include "tenon/feature/put.h"
 #include "tenon/feature/revive_log.h"
@@ -30,6 +31,7 @@ constexpr std::string_view kSourcePosition = "SOURCE_PHYS";
 /// If the source reports no progress, a message counts as delivered once the copy is complete this
 /// long past its due time.
 constexpr std::int64_t kLateMaxMs = 3'600'000;
+constexpr std::chrono::milliseconds kStateSafeWait{1000};
 
 std::string record_of(const proto::MessageView& message) {
   proto::MessageRecord m = feature::copy_of(message);
@@ -247,6 +249,52 @@ Result<> Waiting::trim() {
   });
 }
 
+/// An envelope that a promotion has claimed keeps its offset, which tells that it is scheduled.
+Result<> Waiting::carry(std::uint64_t below) {
+  feature::Log& log = local_.log();
+  const auto first = feature::waiting_position(log, kWaitingTopic, 0, state_.waiting_from);
+  if (!first || *first >= below || has_expired()) {
+    return ok();
+  }
+  std::int64_t end = state_.waiting_from;
+  std::uint64_t bytes = 0;
+  std::uint64_t freed_to = below;
+  TENON_TRY(for_each_kept([&](const Kept& kept) -> Result<bool> {
+    const auto phys = static_cast<std::uint64_t>(kept.envelope->phys_offset);
+    const Topic* const topic = state_.find(property_of(kept.message, prop::kRealTopic));
+    if (phys >= below || (topic != nullptr && kept.offset < topic->release_to)) {
+      freed_to = std::min(phys, below);
+      return false;
+    }
+    bytes += is_needed(kept) ? static_cast<std::uint64_t>(kept.envelope->total_bytes) : 0;
+    end = kept.offset + 1;
+    return true;
+  }));
+  if (end == state_.waiting_from || 2 * bytes > freed_to - *first) {
+    return ok();
+  }
+  TENON_TRY(for_each_kept([&](const Kept& kept) -> Result<bool> {
+    if (kept.offset < end && is_needed(kept)) {
+      proto::MessageRecord copy = feature::copy_of(*kept.envelope);
+      copy.topic = kWaitingTopic;
+      copy.properties = kept.envelope->properties;
+      copy.prepared_offset = 0;  // It moves no cursor in a replay.
+      const tenon_append_result put = feature::put_message(log, copy);
+      if (put.status < 0) {
+        return Error{static_cast<Errc>(put.status), "a waiting message cannot be stored again"};
+      }
+      kept_end_ = put.queue_offset + 1;
+    }
+    return kept.offset + 1 < end;
+  }));
+  if (!feature::wait_dispatched(log)) {
+    return Error{Errc::kBusy, "the waiting messages that were stored again are not readable yet"};
+  }
+  state_.waiting_from = end;
+  state_.changed = true;
+  return ok();
+}
+
 Result<std::map<std::string, std::int64_t>> Waiting::pops_in_flight() {
   std::map<std::string, std::int64_t> until;
   TENON_TRY(for_each_kept([&](const Kept& kept) -> Result<bool> {
@@ -360,9 +408,12 @@ Result<> Waiting::for_each_kept(const std::function<Result<bool>(const Kept&)>& 
     const Result<> read = read_record(log, queue, offset, [&](const proto::MessageView& envelope) {
       const auto kept = proto::decode_message(envelope.body);
       const auto phys = proto::parse_long(property_of(envelope, kSourcePosition));
-      visited =
-          kept ? visit({kept.value(), number_in(envelope, kDue), phys.value_or(kOffsetMax), offset})
-               : kept.error();
+      visited = kept ? visit({kept.value(),
+                              number_in(envelope, kDue),
+                              phys.value_or(kOffsetMax),
+                              offset,
+                              &envelope})
+                     : kept.error();
     });
     if (!read && read.error().code != Errc::kNotFound) {
       return read.error();
@@ -478,10 +529,17 @@ Result<> Waiting::schedule(const proto::MessageView& message,
   return ok();
 }
 
-void hold_waiting(const feature::Log& log, const tenon_queue_sink& out) {
+void hold_log(feature::Broker& broker, const tenon_queue_sink& out) {
+  const feature::Log& log = broker.log();
+  const std::int64_t newest = log.bounds(log.find_queue(kStateTopic, 0)).max_offset - 1;
   std::uint64_t end = 0;
-  if (const Result<State> state = read_state(log, end); !state || state.value().is_active()) {
-    feature::hold_from(log, kWaitingTopic, 0, state ? state.value().waiting_from : 0, out);
+  const Result<State> state = read_state(log, end);
+  // A power cut could still take the newest state, and the envelopes that were carried in front of it.
+  const bool is_safe = newest < 0 || log.wait_safe(end, kStateSafeWait);
+  feature::hold_state(broker, kStateTopic, is_safe ? newest : 0, out);
+  if (!state || state.value().is_active()) {
+    feature::hold_from(
+        log, kWaitingTopic, 0, state && is_safe ? state.value().waiting_from : 0, out);
   }
 }
 

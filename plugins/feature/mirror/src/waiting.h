@@ -39,6 +39,9 @@ class Waiting {
   void forget_reports();  ///< The next round asks for the progress and the deletions again.
   /// The call drops finished envelopes. If retention deleted others, the source's are read again.
   Result<> trim();
+  /// The call stores the needed envelopes in front of that position again, unless they take more than
+  /// half of the log that they hold.
+  Result<> carry(std::uint64_t below);
   bool has_expired() const noexcept;
   /// Each consumer group may have POP messages in flight at RocketMQ until the returned time.
   Result<std::map<std::string, std::int64_t>> pops_in_flight();
@@ -63,6 +66,7 @@ class Waiting {
     std::int64_t due_ms = 0;
     std::int64_t phys = kOffsetMax;  ///< The source's log has it here. Release 1.3.0 omits this.
     std::int64_t offset = -1;        ///< The envelope has this queue offset.
+    const proto::MessageView* envelope = nullptr;
   };
   /// @param visit  returns whether to continue.
   Result<> for_each_kept(const std::function<Result<bool>(const Kept&)>& visit);
@@ -87,6 +91,6 @@ class Waiting {
 };
 
 /// This implements tenon_feature.holds, on masters and replicas.
-void hold_waiting(const feature::Log& log, const tenon_queue_sink& out);
+void hold_log(feature::Broker& broker, const tenon_queue_sink& out);
 
 }  // namespace tenon::mirror

@@ -16,6 +16,7 @@ namespace {
 constexpr std::size_t kGrowthBytes = std::size_t{4} << 20;
 constexpr std::int64_t kRewriteEveryMs = 3'600'000;
 constexpr std::int64_t kRetryAppendMs = 500;
+constexpr std::chrono::milliseconds kStateSafeWait{1000};
 
 }  // namespace
 
@@ -149,6 +150,24 @@ void JournalLog::keep_ahead_of_retention(std::int64_t now_ms) {
        log.bounds(log.find_queue(kJournalTopic, 0)).min_offset > state_offset_)) {
     outdated_ = true;
   }
+}
+
+void JournalLog::hold(const tenon_queue_sink& out) const {
+  const auto safe = checkpoints_.safe();
+  feature::hold_state(broker_, kJournalTopic, safe ? safe->values.at(0) : 0, out);
+}
+
+void JournalLog::relieve(std::uint64_t below, std::int64_t now_ms) {
+  {
+    const std::scoped_lock lock(mutex_);
+    const auto phys = feature::waiting_position(broker_.log(), kJournalTopic, 0, state_offset_);
+    if (!phys || *phys >= below) {
+      return;
+    }
+    outdated_ = true;
+  }
+  // The hold moves only then, and nothing else may ask for a flush soon.
+  static_cast<void>(broker_.log().wait_safe(flush(0, now_ms).end, kStateSafeWait));
 }
 
 }  // namespace tenon::pop

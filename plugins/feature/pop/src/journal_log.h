@@ -53,6 +53,10 @@ class JournalLog {
   bool outdated() const noexcept { return outdated_; }
   /// Calls invalidate() if retention has taken the whole state, or may soon.
   void keep_ahead_of_retention(std::int64_t now_ms);
+  /// Holds the log from the last whole state that is safe on this node. Thread: any that may block.
+  void hold(const tenon_queue_sink& out) const;
+  /// Writes the whole state again if it begins in front of that position.
+  void relieve(std::uint64_t below, std::int64_t now_ms);
 
  private:
   std::vector<std::string> take_events(std::size_t part) const;

@@ -288,7 +288,11 @@ class PopFeature {
   tenon_status reset_requested(const tenon_offset_reset* reset, tenon_error* err) {
     return lite_progress_->reset(*reset, err);
   }
-  void holds(const tenon_queue_sink* out) { holds_->put(*out); }
+  void holds(const tenon_queue_sink* out) {
+    service_->holds(*out);
+    holds_->put(*out);
+  }
+  void relieve(const tenon_relief* relief) { service_->relieve(relief->below); }
   void metrics(const tenon_metric_sink* out) {
     service_->metrics(*out);
     reaper_->metrics(*out);

@@ -119,6 +119,12 @@ Result<> PopService::flush() {
   return ok();
 }
 
+void PopService::relieve(std::uint64_t below) {
+  if (const std::shared_lock lock(running_mutex_); running_) {
+    journal_.relieve(below, mono_ms_of(broker_));
+  }
+}
+
 void PopService::start() {
   replayed_.clear();
   common_.loader.emplace(

@@ -60,6 +60,8 @@ class PopService {
   tenon_status position(const Place& place, tenon_position& out);
   /// The offsets that are not settled, the last range without an end; nothing without a window.
   std::optional<OffsetRanges> unconsumed(const Place& place);
+  void holds(const tenon_queue_sink& out) const { journal_.hold(out); }
+  void relieve(std::uint64_t below);
   void list_findings(const plugin::FindingSink& out);
   void metrics(const tenon_metric_sink& out);
   Catalog& catalog() noexcept { return common_.catalog; }

@@ -32,14 +32,18 @@ UnsettledHolds::UnsettledHolds(feature::Broker& broker, PopService& service)
       checkpoints_(broker.api(), "pop-holds", 1) {}
 
 void UnsettledHolds::put(const tenon_queue_sink& out) {
+  const bool holds = !broker_.flag("retention.keep_unconsumed");
   const auto newest = checkpoints_.newest();
   const std::int64_t told = newest ? newest->values.at(0) : kNothingHeld;
   std::optional<OldestUnsettled> unsettled;
   service_.read_all([&](Core& core, LiteSubscribers&) {
-    add_oldest_unsettled(*core.ledger, unsettled ? *unsettled : unsettled.emplace());
+    OldestUnsettled& all = unsettled ? *unsettled : unsettled.emplace();
+    if (holds) {
+      add_oldest_unsettled(*core.ledger, all);
+    }
   });
   if (!unsettled) {
-    if (told != kNothingHeld) {
+    if (holds && told != kNothingHeld) {
       out.put(out.ctx, plugin::str(kJournalTopic), 0, told);
     }
     return;

@@ -1,5 +1,6 @@
-// Messages that were delivered and not settled hold the log. Only the master knows them, so a
-// checkpoint tells the other nodes, and the next start, where the oldest is.
+// Where the age is a hard limit, messages that were delivered and not settled hold the log as waiting
+// ones do. Only the master knows them, so a checkpoint tells the other nodes, and the next start, where
+// the oldest is. With retention.keep_unconsumed the broker keeps them by the committed offsets.
 #pragma once
 
 #include "pop_service.h"

@@ -28,6 +28,21 @@ void hold_from(const Log& log,
   }
 }
 
+void hold_state(Broker& broker,
+                std::string_view topic,
+                std::int64_t from,
+                const tenon_queue_sink& out) {
+  constexpr std::int64_t kHourMs = 3'600'000;
+  const Log& log = broker.log();
+  const tenon_queue queue = log.find_queue(topic, 0);
+  const std::int64_t keep_ms = broker.number("retention.file_reserved_hours") * kHourMs;
+  std::int64_t stored_ms = 0;
+  if (log.time_of(queue, std::max(from, log.bounds(queue).min_offset), &stored_ms) >= 0 &&
+      stored_ms > broker.wall_ms() - keep_ms) {
+    hold_from(log, topic, 0, from, out);
+  }
+}
+
 std::int64_t carry_after_ms(const Broker& broker) noexcept {
   constexpr std::int64_t kMinuteMs = 60'000;
   return std::max<std::int64_t>(broker.number("retention.file_reserved_hours") * 40, 1) * kMinuteMs;

@@ -21,6 +21,13 @@ void hold_from(const Log& log,
                std::uint32_t queue_id,
                std::int64_t from,
                const tenon_queue_sink& out);
+/// The same for a feature's state, which begins at this offset of a topic with one queue, and which its
+/// master stores again on relieve. An expired state holds nothing, because the master may be one that
+/// does not do that.
+void hold_state(Broker& broker,
+                std::string_view topic,
+                std::int64_t from,
+                const tenon_queue_sink& out);
 /// A record that is stored again at this age is well ahead of the expiry of its segment.
 std::int64_t carry_after_ms(const Broker& broker) noexcept;
 
