@@ -97,8 +97,10 @@ std::string loss_by_retention(const Retention& has, std::int64_t own_ms) {
   if (!shorter || !may_have_older) {
     return {};
   }
-  std::string loss =
-      fmt::format("messages older than {} expire, consumed or not", format_duration_ms(kept_ms));
+  // Only a topic's own retention is always a hard limit.
+  std::string loss = fmt::format("messages older than {} {}",
+                                 format_duration_ms(kept_ms),
+                                 own_ms != 0 ? "expire, consumed or not" : "expire");
   if (has.archived && has.archive_only_messages != 0) {
     loss += fmt::format("; {} that only the archive has cannot be brought back",
                         has.archive_only_messages

@@ -109,7 +109,8 @@ const PLANS = [
     "各 Broker 组独立压实，因此同一 Key 的消息必须发往同一组：生产者须按 Key 的哈希选择队列（gRPC 会自动这样做）；Broker 组的新增、排空或宕机都会使 Key 转移",
   ],
   ["{name} on {name}: {sentence}", "{1} 上的 {0}：{2}"],
-  ["messages older than {text} expire, consumed or not", "早于 {0} 的消息无论是否已消费都将过期"],
+  ["messages older than {name} expire", "早于 {0} 的消息将过期"],
+  ["messages older than {name} expire, consumed or not", "早于 {0} 的消息无论是否已消费都将过期"],
   [
     "{sentence}; up to {N message} that only the archive has cannot be brought back",
     "{0}；最多 {1} 条仅存于归档的消息无法恢复",
@@ -378,6 +379,7 @@ const FINDINGS = [
     "add space, or wait until they are delivered; tenon waiting lists and recalls them",
     "请扩容，或等待它们投递；tenon waiting 可以列出和撤回这些消息",
   ],
+  ["add space, or wait until they expire", "请扩容，或等待它们过期"],
   ["{name} waiting messages of topic {name} were deleted", "主题 {1} 有 {0} 条待投递消息被删除"],
   [
     "{name} messages of topic {name} were deleted before consumer group {name} had them",
