@@ -196,7 +196,8 @@ struct FailoverRig : Rig {
             d.locks,
             d.features,
             d.offset_check,
-            d.findings};
+            d.findings,
+            d.retention};
   }
 
   SkippingClock time{};

@@ -10,6 +10,7 @@
 #include "paths.h"
 #include "peers/name_servers.h"
 #include "pull/pull_engine.h"
+#include "retention/losses.h"
 #include "stats/metric_writer.h"
 #include "tables/groups.h"
 #include "tables/offsets.h"
@@ -265,6 +266,7 @@ class Node {
   Consumers consumers{consumer_filters};
   NameServers name_servers{config};
   const std::atomic<bool> has_address{true};
+  Losses losses{*log, {topics, groups, offsets, consumers}, clock};
   Features services{{config,
                      clock,
                      has_address,
@@ -280,7 +282,8 @@ class Node {
                      pulls,
                      check_policy,
                      consumers,
-                     name_servers}};
+                     name_servers,
+                     losses}};
 
  private:
   BrokerConfig configured(const Settings& settings) const {
