@@ -153,7 +153,9 @@ if(TEST cluster_model) # with TENON_FULL=1 it may build the last release
 endif()
 
 tenon_cluster_test(raft NEEDS ${raft} KILL_LOOP)
+tenon_cluster_test(retention.carrying JOBS 2 NEEDS ${all})
 tenon_cluster_test(retention.feature_state JOBS 3 NEEDS ${all})
+tenon_cluster_test(retention.few_unread JOBS 3 NEEDS ${all})
 tenon_cluster_test(retention.full_disk JOBS 3 NEEDS ${all})
 tenon_cluster_test(retention.rule JOBS 3 NEEDS ${all})
 tenon_cluster_test(retention.views JOBS 2 NEEDS ${all})

@@ -33,6 +33,7 @@ tenon_library(archive LAYER 5
     src/service.cpp
     src/spill.cpp
     src/topics.cpp
+    src/unread.cpp
     src/upload.cpp
     src/upload_jobs.cpp
     src/writer.cpp)

@@ -88,6 +88,7 @@ class ArchivePlugin : public OptionKeys {
     declare_attributes(broker.api());
     declare_queue_choice(broker.api());
     broker.declare_topic(kMarkerTopic, 0);
+    broker.api().declare_capability(broker.api().ctx, plugin::str(kUnreadCapability));
     tenon_claim claim{};
     claim.code = proto::RequestCode::kGetRetention;
     claim.lane = TENON_LANE_ADMIN;
@@ -104,8 +105,8 @@ class ArchivePlugin : public OptionKeys {
       return ok();
     }
     for (const auto all = service_->topics.all(); const auto& [name, topic] : *all) {
-      if (proto::group_of_failed(name) == plugin::text(change.name) && topic->archived &&
-          !topic->archived->objects.empty() &&
+      if (proto::group_of_failed(name) == plugin::text(change.name) && topic->uploads &&
+          topic->archived && !topic->archived->objects.empty() &&
           feature::may_follow(
               feature::settings_named(service_->context.broker, TENON_CONFIG_TOPIC, name))) {
         return Error{Errc::kInvalid,
@@ -184,6 +185,7 @@ class ArchivePlugin : public OptionKeys {
     return TENON_OK;
   }
   void resign() { service_->markers.resign(); }
+  void relieve(const tenon_relief* relief) { service_->relieve(*relief); }
   void metrics(const tenon_metric_sink* out) const { put_metrics(*service_, *out); }
 
   // The wrapper.
@@ -234,11 +236,13 @@ class ArchivePlugin : public OptionKeys {
     if (status >= 0 && may_have(q)) {
       if (const Queue queue = service_->topics.find(q); queue.topic) {
         const std::int64_t local_min = std::exchange(out->min_offset, queue.min_offset(*out));
+        const bool uploads = queue.topic->uploads;
+        // A new consumer group begins with unread messages as if the log had them, but with no history.
         if (out->min_offset < local_min && !queue.topic->policy.compacted) {
-          out->min_phys = 1;  // somewhere before the log, where no new consumer group begins
+          out->min_phys = uploads ? 1 : 0;
         }
-        if (queue.topic->uploads && out->size >= sizeof *out) {
-          out->copied_offset = INT64_MAX;
+        if (TENON_HAS_FIELD(out, tenon_queue_bounds, copied_offset)) {
+          out->copied_offset = uploads ? INT64_MAX : queue.state().copied;
         }
       }
     }
@@ -358,8 +362,7 @@ class ArchivePlugin : public OptionKeys {
  private:
   /// A record that ends a waiting message names it, and may be the only way to save that message.
   bool rejects(const tenon_record& record) const {
-    return service_->rejects_sends() ||
-           (service_->is_superseded() && !proto::names_a_record(record.prepared_offset));
+    return service_->is_superseded() && !proto::names_a_record(record.prepared_offset);
   }
   bool has_topics() const { return service_ && service_->topics.any(); }
   bool may_have(tenon_queue q) const { return has_topics() && service_->topics.may_have(q); }

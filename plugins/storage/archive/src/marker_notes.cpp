@@ -3,6 +3,7 @@
 #include "tenon/proto/properties.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>
@@ -13,7 +14,17 @@ namespace {
 constexpr std::string_view kEmptyNote = "EMPTY";
 constexpr std::string_view kCheckedNote = "CHECKED";
 constexpr std::string_view kDeletedNote = "DELETED";  ///< lines of position, blank and topic
+constexpr std::string_view kUnreadNote = "UNREAD";    ///< a topic on each line
+constexpr std::string_view kAnyTopic = "*";
 constexpr std::size_t kNoteBytesBesideName = 22;
+/// What the properties of a message leave beside the deletions.
+constexpr std::size_t kUnreadMaxBytes = 2500;
+
+std::string_view take_line(std::string_view& lines) {
+  const std::string_view line = lines.substr(0, lines.find('\n'));
+  lines.remove_prefix(std::min(lines.size(), line.size() + 1));
+  return line;
+}
 
 bool parse_position(std::string_view text, std::uint64_t& phys) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), phys);
@@ -48,6 +59,21 @@ void MarkerNotes::add(const DeletedTopics& more, std::size_t bytes_max) {
   }
 }
 
+void MarkerNotes::add_unread(std::string_view topic) {
+  unread.emplace(topic);
+  std::size_t bytes = 0;
+  for (const std::string& name : unread) {
+    bytes += name.size() + 1;
+  }
+  if (bytes > kUnreadMaxBytes || !fits_a_note(topic) || unread.contains(kAnyTopic)) {
+    unread = {std::string(kAnyTopic)};
+  }
+}
+
+bool MarkerNotes::may_have_unread(std::string_view topic) const {
+  return unread.contains(topic) || unread.contains(kAnyTopic);
+}
+
 std::string MarkerNotes::properties() const {
   std::string text;
   if (empty) {
@@ -63,6 +89,9 @@ std::string MarkerNotes::properties() const {
   if (!lines.empty()) {
     proto::append_property(text, kDeletedNote, lines);
   }
+  if (!unread.empty()) {
+    proto::append_property(text, kUnreadNote, fmt::to_string(fmt::join(unread, "\n")));
+  }
   return text;
 }
 
@@ -75,13 +104,15 @@ MarkerNotes parse_marker_notes(std::string_view properties) {
   }
   std::string_view lines = proto::find_property(properties, kDeletedNote).value_or("");
   while (!lines.empty()) {
-    const std::string_view line = lines.substr(0, lines.find('\n'));
-    lines.remove_prefix(std::min(lines.size(), line.size() + 1));
+    const std::string_view line = take_line(lines);
     const std::string_view number = line.substr(0, line.find(' '));
     const std::string_view topic = line.substr(std::min(line.size(), number.size() + 1));
     if (!fits_a_note(topic) || !parse_position(number, notes.deleted[std::string(topic)])) {
       return {};
     }
+  }
+  for (lines = proto::find_property(properties, kUnreadNote).value_or(""); !lines.empty();) {
+    notes.add_unread(take_line(lines));
   }
   return notes;
 }

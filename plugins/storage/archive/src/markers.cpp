@@ -1,5 +1,7 @@
 #include "markers.h"
 
+#include "policy.h"
+
 #include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/file.h"
@@ -187,6 +189,15 @@ MarkerNotes Markers::notes_for(const Catalog* catalog) const {
   const LocalLog& local = context_.local;
   const MarkerNotes before = appended_ ? appended_->notes : MarkerNotes{};
   MarkerNotes notes{catalog == nullptr ? before.empty : catalog->topics.empty()};
+  if (catalog == nullptr) {
+    notes.unread = before.unread;
+  } else {
+    for (const auto& [name, entry] : catalog->topics) {
+      if (!is_archived(context_, entry.policy)) {
+        notes.add_unread(name);
+      }
+    }
+  }
   if (notes.empty || !has_deletion_records(local)) {
     return notes;
   }
@@ -235,6 +246,10 @@ Result<std::uint64_t> Markers::append(std::uint64_t lead, const Catalog& catalog
   const std::scoped_lock lock(append_mutex_);
   if (!leads(lead)) {
     return Error{Errc::kNotLeader, "this broker is not the master any more"};
+  }
+  {
+    const std::scoped_lock reading(mutex_);
+    read_.published = catalog.self;
   }
   return append_locked(catalog.self, &catalog);
 }

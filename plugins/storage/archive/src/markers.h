@@ -33,8 +33,15 @@ struct ArchiveState {
   CatalogPtr safe{};     ///< the last whose marker cannot be cut; deletions go by it
   std::optional<Marker> safe_marker{};  ///< the last that cannot be cut, read or not
   std::uint64_t lead = 0;               ///< differs for each time as master; 0 on a replica
+  CatalogName published{};              ///< the last that this node has written
 
   bool current() const { return last ? catalog && catalog->self == last->catalog : !lost; }
+  /// The topics whose unread messages may be in a catalog that this node has not read. A master
+  /// needs none of its own catalog before it has read it.
+  MarkerNotes awaited() const {
+    const bool waits = last && !current() && (lead == 0 || last->catalog != published);
+    return waits ? MarkerNotes{.unread = last->notes.unread} : MarkerNotes{};
+  }
   /// Whether the log has to keep the marker.
   bool in_use() const {
     return (catalog && !catalog->topics.empty()) ||

@@ -190,8 +190,10 @@ Result<> for_each_record(
 
 /// Those at the front that become one object. It expires as a whole, so its time is limited too.
 Objects next_run(Objects objects, const Options& options, const Policy& policy) {
-  const std::int64_t time_max =
-      policy.retention_ms > 0 ? std::min(kDayMs, policy.retention_ms / 10) : INT64_MAX;
+  std::int64_t time_max = policy.compacted ? INT64_MAX : kDayMs;
+  if (policy.retention_ms > 0) {
+    time_max = std::min(kDayMs, policy.retention_ms / 10);
+  }
   std::uint64_t bytes = 0;
   std::uint64_t messages = 0;
   std::size_t n = 0;
@@ -253,7 +255,7 @@ Result<> compact(Output& output, std::string_view topic, ArchivedTopic& entry) {
   };
   std::size_t end = state.clean_objects;
   while (end < objects.size() && last.has_room(objects[end]->messages)) {
-    Objects run = next_run(objects.subspan(end), output.context().options, {});
+    Objects run = next_run(objects.subspan(end), output.context().options, {.compacted = true});
     while (!last.has_room(total(run, &Object::messages))) {
       run = run.first(run.size() - 1);
     }

@@ -19,7 +19,7 @@ struct MergeJobs::Merge : Job {
 };
 
 bool MergeJobs::is_due(const ArchivedTopic& entry) const {
-  return is_archived(output_.context(), entry.policy) && is_merge_due(output_.context(), entry);
+  return is_merge_due(output_.context(), entry);
 }
 
 void MergeJobs::line_up(const Catalog& draft) {
@@ -47,8 +47,16 @@ void MergeJobs::start(const std::string& topic, const ArchivedTopic& entry) {
     return;
   }
   const auto job = std::make_shared<Merge>(output_);
-  job->before = entry.objects;
   job->after = entry;
+  if (const Context& context = output_.context(); !is_archived(context, entry.policy)) {
+    // Copies of unread messages have gaps. A merged one would seem to have what the log has there.
+    auto& objects = job->after.objects;
+    const auto is_in_log = [log_min = context.local.log_bounds().min_phys](const ObjectPtr& o) {
+      return o->end_phys > log_min;
+    };
+    objects.erase(std::ranges::find_if(objects, is_in_log), objects.end());
+  }
+  job->before = job->after.objects;
   jobs_.start(Jobs::Lane::kMerge, job, [job, topic]() -> Result<> {
     const Context& context = job->output.context();
     const std::int64_t began_ms = context.steady_ms();

@@ -53,17 +53,6 @@ std::optional<std::string> new_value(const tenon_attribute_change& change, std::
   return value != value_in_force(plugin::text(change.before), key) ? value : std::nullopt;
 }
 
-std::uint32_t queue_count_of(std::string_view json) {
-  const auto document = proto::JsonDocument::parse(json);
-  if (!document) {
-    return 0;
-  }
-  const proto::JsonNode root = document.value().root();
-  return static_cast<std::uint32_t>(std::max({root["readQueueNums"].integer().value_or(0),
-                                              root["writeQueueNums"].integer().value_or(0),
-                                              std::int64_t{0}}));
-}
-
 /// Whether a topic without a policy lacks the one that it was archived with, although nobody has
 /// removed it: its table was lost, is an old copy, or was written by RocketMQ.
 bool has_lost_policy(const Context& context,
@@ -155,6 +144,17 @@ void declare_attributes(const tenon_host_feature& broker) {
   attribute.neutral = plugin::str("DELETE");
   attribute.flags |= TENON_ATTRIBUTE_FIXED | TENON_ATTRIBUTE_TRIGGER | TENON_ATTRIBUTE_FROM_OLDEST;
   broker.declare_attribute(broker.ctx, &attribute);
+}
+
+std::uint32_t queue_count_of(std::string_view json) {
+  const auto document = proto::JsonDocument::parse(json);
+  if (!document) {
+    return 0;
+  }
+  const proto::JsonNode root = document.value().root();
+  return static_cast<std::uint32_t>(std::max({root["readQueueNums"].integer().value_or(0),
+                                              root["writeQueueNums"].integer().value_or(0),
+                                              std::int64_t{0}}));
 }
 
 TopicSettings settings_of(std::string_view json) {

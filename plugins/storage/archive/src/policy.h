@@ -27,6 +27,7 @@ struct TopicSettings {
   std::uint64_t bytes_max = 0;  ///< in the archive; 0 = no limit
   std::string follows{};  ///< of retries and dead letters: the topic whose retention they have
 };
+std::uint32_t queue_count_of(std::string_view json);
 /// By the topic's own attributes alone.
 TopicSettings settings_of(std::string_view json);
 /// Says how long RocketMQ would keep the topic by attributes that are not in force here; 0 without any.

@@ -138,8 +138,8 @@ tenon_status Reader::index_read(tenon_queue handle, const IndexRead& read) {
     const tenon_status archived = read_archived(handle, now, read);
     return archived == TENON_GAP ? gap_until(read, std::min(*read.next, local_next)) : archived;
   }
-  return status == TENON_RANGE_LOW && now.topic->uploads ? cache_.lack_catalog()
-                                                         : gap_until(read, local_next);
+  return status == TENON_RANGE_LOW && now.topic->may_have_more() ? cache_.lack_catalog()
+                                                                 : gap_until(read, local_next);
 }
 
 tenon_status Reader::read_archived(tenon_queue handle, const Queue& queue, const IndexRead& read) {
@@ -234,7 +234,7 @@ tenon_status Reader::offset_by_time(tenon_queue handle,
     return status;
   }
   offset = found.after ? std::min(found.after->offset, local.min_offset) : local.min_offset;
-  if (queue.topic->uploads && offset > queue.archived().next) {
+  if (queue.topic->may_have_more() && offset > queue.archived().next) {
     return cache_.lack_catalog();
   }
   if (found.before && boundary != TENON_BOUNDARY_LOWER &&
@@ -260,7 +260,9 @@ tenon_status Reader::time_of(tenon_queue handle,
   }
   const std::span<const Piece> pieces = queue.pieces(offset);
   if (pieces.empty()) {
-    return plugin::fail(err, TENON_IO, kNoCatalog);
+    return queue.topic->may_have_more()
+               ? plugin::fail(err, TENON_IO, kNoCatalog)
+               : context_.local.call(context_.local.api.time_of, handle, local.min_offset, ms, err);
   }
   const Piece& piece = pieces.front();
   *ms = piece.first_ms;

@@ -12,6 +12,10 @@ namespace {
 constexpr std::int64_t kTickMs = 200;
 constexpr std::int64_t kRetryMaxMs = 10'000;
 
+bool any_uploads(const TopicMap& topics) {
+  return std::ranges::any_of(topics, [](const auto& named) { return named.second->uploads; });
+}
+
 }  // namespace
 
 void Service::activate() {
@@ -76,6 +80,15 @@ void Service::lead(std::uint64_t tenure, std::uint64_t log_end) {
   apply_settings();
 }
 
+void Service::relieve(const tenon_relief& relief) {
+  if (active_ && unread_.relieve(relief) && topics.any()) {
+    start_threads();
+    if (problem().empty()) {
+      bucket_thread_.wake();
+    }
+  }
+}
+
 /// Never waits for the bucket.
 void Service::run_ticker() {
   for (std::int64_t took_ms = 0; clock_thread_.sleep(
@@ -133,6 +146,11 @@ Result<> Service::bucket_step() {
     topics.refresh_if_due();
     cache.end_wait_for_catalog();
   }
+  // A store may bring the marker of an empty archive into a broker group that can have none.
+  if (!followed && !markers.known().in_use() && !check_can_archive(context) &&
+      !any_uploads(*topics.all())) {
+    return ok();
+  }
   if (!followed) {
     return repair_.without_catalog(std::move(followed.error()));
   }
@@ -155,14 +173,21 @@ Result<> Service::writer_step() {
         Errc::kNotReady,
         "this master's log may differ from that of the other members; see its other findings"};
   }
+  const auto all = topics.all();
+  // Where it cannot archive, it still drops the copies that it has made as a standalone broker.
+  const Result<> can_archive = check_can_archive(context);
+  if (!can_archive && any_uploads(*all)) {
+    writer_.reset();
+  }
   if (!writer_) {
-    const auto all = topics.all();
-    const bool uploads =
-        std::ranges::any_of(*all, [](const auto& named) { return named.second->uploads; });
-    if (known.lead == 0 || !markers.is_last(known) || (known.last ? !known.current() : !uploads)) {
+    const bool writes =
+        std::ranges::any_of(*all, [](const auto& named) { return named.second->writes(); });
+    if (known.lead == 0 || !markers.is_last(known) || (known.last ? !known.current() : !writes)) {
       return ok();
     }
-    TENON_TRY(check_can_archive(context));
+    if (any_uploads(*all)) {
+      TENON_TRY(can_archive);
+    }
     if (known.lost) {
       TENON_TRY(const bool found, Writer::recover_marker(context, markers, known.lead));
       if (found) {
@@ -171,7 +196,8 @@ Result<> Service::writer_step() {
     }
     writer_.emplace(context, markers, topics, overdue, known);
   }
-  return writer_->step();
+  TENON_TRY(writer_->step());
+  return known.in_use() ? can_archive : ok();
 }
 
 void Service::set_problem(const std::string& text) {
@@ -214,17 +240,35 @@ tenon_status Service::set_outer_floor(std::uint64_t phys) {
   return context.local.call(context.local.api.set_floor, std::min(outer_floor_, own_floor_));
 }
 
+/// The broker calls this several times in a round. Until the last call there may yet be room, and the
+/// policy has another disk_full_pct than the broker's.
 tenon_status Service::retention(const tenon_retention& policy,
                                 tenon_retention_result* result,
                                 tenon_error* err) {
   const LocalLog& local = context.local;
-  const std::uint64_t floor = active_ ? topics.floor() : 0;
-  if (const std::scoped_lock lock(floor_mutex_); std::exchange(own_floor_, floor) != floor) {
-    local.call(local.api.set_floor, std::min(outer_floor_, floor));
+  const bool judges = policy.disk_full_pct == context.broker.number("retention.disk_full_pct");
+  std::uint64_t floor = 0;
+  if (judges || policy.max_files > 0) {
+    floor = active_ ? topics.floor() : 0;
+    if (const std::scoped_lock lock(floor_mutex_); std::exchange(own_floor_, floor) != floor) {
+      local.call(local.api.set_floor, std::min(outer_floor_, floor));
+    }
   }
   apply_settings();
   const tenon_status status = local.call(local.api.retention, &policy, result, err);
+  if (judges) {
+    judge_disk(policy, status >= 0 ? *result : tenon_retention_result{}, floor);
+  }
+  if (status >= 0 && rejects_) {
+    result->health |= TENON_HEALTH_DISK_FULL;  // the broker then stops producers, and nobody else
+  }
+  return status;
+}
 
+void Service::judge_disk(const tenon_retention& policy,
+                         const tenon_retention_result& disk,
+                         std::uint64_t floor) {
+  const LocalLog& local = context.local;
   const tenon_log_bounds log = local.log_bounds();
   const std::uint64_t first_held = local.segment_of(std::clamp(floor, log.min_phys, log.end));
   const std::uint64_t held = local.segment_of(log.end) - first_held;
@@ -232,26 +276,29 @@ tenon_status Service::retention(const tenon_retention& policy,
   // Replicas stop at disk_full_pct, and have to get as far as the marker that makes room.
   const std::int64_t limit_pct = std::min<std::int64_t>(
       context.broker.number("retention.disk_force_pct"), policy.disk_full_pct - 1);
-  // One segment is held for a moment whenever the next begins.
-  const bool rejects = status >= 0 && result->disk_pct_x100 > limit_pct * 100 &&
-                       first_held == local.segment_of(log.min_phys) &&
-                       held > (problem().empty() ? 1U : 0U);
-  const bool crowds = status >= 0 && result->disk_pct_x100 > limit_pct * 100 &&
-                      context.mount != nullptr && context.mount->is_on_store_disk() &&
-                      context.broker.text("replication.plugin").empty();
+  const bool is_short = disk.disk_pct_x100 > limit_pct * 100;
+  const auto all = topics.all();
+  const bool uploads = any_uploads(*all);
+  // Copies of unread messages serve no backup, so they make way sooner.
+  const bool crowds =
+      (is_short || (!uploads && disk.disk_pct_x100 > policy.disk_clean_pct * 100)) &&
+      context.mount != nullptr && context.mount->is_on_store_disk() &&
+      context.broker.text("replication.plugin").empty();
   context.counters.crowds_store = crowds;
   const std::string before = way_out();
-  rejects_ = rejects;
-  fills_store_ = crowds && (result->health & TENON_HEALTH_DISK_FULL) != 0 &&
-                 std::ranges::any_of(*topics.all(), [](const auto& named) {
-                   return named.second->archived && !named.second->archived->objects.empty();
+  // One segment is held for a moment whenever the next begins.
+  rejects_ = is_short && uploads && first_held == local.segment_of(log.min_phys) &&
+             held > (problem().empty() ? 1U : 0U);
+  fills_store_ = crowds && (disk.health & TENON_HEALTH_DISK_FULL) != 0 &&
+                 std::ranges::any_of(*all, [](const auto& named) {
+                   const Topic& topic = *named.second;
+                   return topic.uploads && topic.archived && !topic.archived->objects.empty();
                  });
   if (const std::string now = way_out(); now != before && !now.empty()) {
     log_error("archive", "{} held_bytes={}", now, held_bytes());
   } else if (now != before) {
     log_info("archive", "the archive holds up no sends any more");
   }
-  return status;
 }
 
 }  // namespace tenon::archive

@@ -3,6 +3,7 @@
 
 #include "reader.h"
 #include "repair.h"
+#include "unread.h"
 #include "writer.h"
 
 #include "tenon/base/locks.h"
@@ -25,6 +26,7 @@ class Service {
   /// Takes in changed settings, and starts the threads if there is work.
   void apply_settings();
   void lead(std::uint64_t tenure, std::uint64_t log_end);
+  void relieve(const tenon_relief& relief);
 
   /// The floor of whoever stands in front of the wrapper; the lower one counts. Thread: any.
   tenon_status set_outer_floor(std::uint64_t phys);
@@ -54,6 +56,9 @@ class Service {
   void run_bucket_worker();
   Result<> bucket_step();
   Result<> writer_step();
+  void judge_disk(const tenon_retention& policy,
+                  const tenon_retention_result& disk,
+                  std::uint64_t floor);
   void log_hanging_call();
   void set_problem(const std::string& text);
 
@@ -65,6 +70,7 @@ class Service {
   std::optional<Writer> writer_{};  ///< the bucket thread's, like the next
   bool has_followed_ = false;
   Repair repair_{context, markers, topics, [this] { writer_.reset(); }};
+  Unread unread_{context, markers, topics};
   bool hangs_ = false;  ///< the clock thread's
 
   Mutex floor_mutex_;

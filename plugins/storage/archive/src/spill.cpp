@@ -50,14 +50,14 @@ struct Spill::File {
   int fd = -1;
 };
 
-/// A tenth of what is left until segments are deleted by force.
+/// A tenth of what is left until producers are stopped.
 bool Spill::has_room(std::uint64_t slots) const {
   std::error_code error;
   const auto disk = std::filesystem::space(context_.broker.store_root(), error);
   const std::uint64_t used = disk.capacity - disk.free;
   const std::uint64_t limit =
       (used + disk.available) / 100 *
-      static_cast<std::uint64_t>(context_.broker.number("retention.disk_force_pct"));
+      static_cast<std::uint64_t>(context_.broker.number("retention.disk_full_pct"));
   return !error && used < limit && slots * kBlockBytes <= (limit - used) / 10;
 }
 

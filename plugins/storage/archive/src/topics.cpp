@@ -1,8 +1,10 @@
 #include "topics.h"
 
 #include "tenon/base/clock_jumps.h"
+#include "tenon/proto/topics.h"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 
 namespace tenon::archive {
@@ -35,6 +37,22 @@ std::int64_t first_unexpired(const LocalLog& local, const Topic& topic, std::uin
   return first;
 }
 
+/// How far the pieces go on from an offset without a gap.
+std::int64_t end_of_run(const ArchivedQueue& archived, std::int64_t from) {
+  for (auto piece = std::ranges::upper_bound(archived.pieces, from, {}, &Span::end);
+       piece != archived.pieces.end() && piece->first <= from;
+       ++piece) {
+    from = piece->end;
+  }
+  return from;
+}
+
+/// The topics of the broker and its features, in which no consumer group is kept waiting.
+bool is_internal(std::string_view topic) {
+  return proto::is_system_topic(topic) ||
+         (topic.starts_with("TENON_") && topic != proto::kUndeliverableTopic);
+}
+
 std::int64_t oldest_to_upload_ms(const LocalLog& local, const TopicMap& topics) {
   std::int64_t oldest_ms = INT64_MAX;
   for (const auto& [name, topic] : topics) {
@@ -64,9 +82,9 @@ const ArchivedQueue& Queue::archived() const {
   return queue_in(topic->archived.get(), id);
 }
 
-std::int64_t Queue::expired_below() const {
+QueueState Queue::state() const {
   const auto found = topic->queues.find(id);
-  return found == topic->queues.end() ? 0 : found->second.expired_below;
+  return found == topic->queues.end() ? QueueState{} : found->second;
 }
 
 std::span<const Piece> Queue::pieces(std::int64_t from) const {
@@ -81,7 +99,7 @@ std::int64_t Queue::min_offset(const tenon_queue_bounds& local) const {
     first = 0;  // what compaction has removed is a gap, at which a reader may stand
   } else if (const auto live = pieces(); !live.empty()) {
     first = std::min(first, live.front().first);
-  } else if (topic->archived && topic->uploads) {
+  } else if (topic->archived && topic->may_have_more()) {
     first = std::min(first, archived().next);  // the master may have more than this node
   }
   return std::min(std::max(first, expired_below()), local.max_offset);
@@ -159,6 +177,7 @@ void Topics::read_settings(const Catalog* catalog) {
   bool doubtful = context_.broker.flag(kTablesDoubtful);
   std::set<std::string> unconfirmed;
   std::map<std::string, std::int64_t> ignored_ms;
+  const auto planned = plan();
   if (catalog != nullptr) {
     for (const auto& [name, topic] : catalog->topics) {
       settings_[name].policy = topic.policy;
@@ -169,7 +188,10 @@ void Topics::read_settings(const Catalog* catalog) {
         const ArchivedTopic* entry = catalog == nullptr ? nullptr : catalog->find(name);
         if (auto found =
                 settings_for(context_, name, json, entry != nullptr ? entry->policy : Policy{});
-            found.policy != Policy{} || entry != nullptr) {
+            found.policy != Policy{} || entry != nullptr || planned->copy_from.contains(name) ||
+            awaited_.unread.contains(name) ||
+            (awaited_.may_have_unread(name) && !is_internal(name))) {
+          found.queue_count = queue_count_of(json);
           settings_[std::string(name)] = std::move(found);
         }
         if (entry != nullptr && is_unconfirmed(context_, name, json)) {
@@ -243,30 +265,52 @@ TopicPtr Topics::make_topic(const std::string& name,
     topic.uploads = topic.uploads && context_.broker.has_topic(name);
     topic.unknown = topic.uploads && (!known_.current() || known_.lead == 0);
   }
+  topic.awaits_catalog = awaited_.may_have_unread(name);
+  topic.unknown = topic.unknown || (topic.awaits_catalog && !topic.archived);
+  topic.copies = !topic.uploads && plan()->copy_from.contains(name);
   const bool has_own = topic.policy.retention_ms > 0;
   const std::int64_t kept_ms = has_own ? topic.policy.retention_ms : context_.broker_retention_ms();
   topic.seen_ms = context_.broker.trusted_ms(kept_ms);
   if (doubts_tables_) {
     topic.bytes_max = 0;
-  } else if (has_own || !topic.policy.compacted) {
+  } else if (has_own ||
+             !(topic.policy.compacted || context_.broker.flag("retention.keep_unconsumed"))) {
     topic.expiry_ms = topic.seen_ms - kept_ms;
   }
-  std::uint32_t count = !before || (thorough && topic.uploads) ? kProbedQueues : 0;
+  const bool probes = before ? thorough && topic.uploads : topic.policy != Policy{};
+  std::uint32_t count = probes ? kProbedQueues : 0;
   if (before && !before->queues.empty()) {
     count = std::max(count, before->queues.rbegin()->first + 1);
   }
-  topic.queues = find_queues(context_.local, name, std::max(count, settings.queue_count));
+  if (topic.archived && !topic.archived->queues.empty()) {
+    count = std::max(count, std::min(topic.archived->queues.rbegin()->first + 1, kProbedQueues));
+  }
+  find_states(topic, std::max(count, settings.queue_count));
+  return std::make_shared<const Topic>(std::move(topic));
+}
+
+void Topics::find_states(Topic& topic, std::uint32_t count) const {
+  const LocalLog& local = context_.local;
+  const ArchivedTopic* safe = doubts_catalog_ ? nullptr : topic.entry_in(known_.safe.get());
+  topic.queues = find_queues(local, topic.name, count);
   for (auto& [id, queue] : topic.queues) {
     // Within an object expiry is coarser than in the log, and the minimum must not move back.
     if (const Queue old = find(queue.handle); old.topic && old.topic->policy == topic.policy &&
                                               old.topic->deleted_at >= topic.deleted_at &&
                                               old.topic->expiry_ms <= topic.expiry_ms) {
-      queue.expired_below =
-          std::min(old.expired_below(), context_.local.bounds(queue.handle).max_offset);
+      queue.expired_below = std::min(old.expired_below(), local.bounds(queue.handle).max_offset);
     }
-    queue.expired_below = first_unexpired(context_.local, topic, id);
+    queue.expired_below = first_unexpired(local, topic, id);
+    if (!topic.uploads) {
+      const ArchivedQueue& archived = queue_in(topic.archived.get(), id);
+      const std::int64_t first =
+          std::max(local.bounds(queue.handle).min_offset, queue.expired_below);
+      queue.copied =
+          reuses_offsets(local, queue.handle, archived)
+              ? first
+              : std::min(end_of_run(queue_in(safe, id), first), end_of_run(archived, first));
+    }
   }
-  return std::make_shared<const Topic>(std::move(topic));
 }
 
 void Topics::publish(TopicMap topics) {
@@ -284,10 +328,42 @@ void Topics::publish(TopicMap topics) {
   any_ = !topics_->empty();
 }
 
+bool Topics::follow(UnreadPlan plan) {
+  const std::scoped_lock lock(refresh_mutex_);
+  if (plan == offered_) {
+    return false;
+  }
+  offered_ = std::move(plan);
+  rebuild(false);
+  return true;
+}
+
+std::shared_ptr<const UnreadPlan> Topics::plan() const {
+  const std::scoped_lock lock(mutex_);
+  return plan_;
+}
+
+/// @return whether other topics are to be copied now
+bool Topics::take_plan() {
+  if (offered_.lead != known_.lead || context_.broker.flag(kTablesDoubtful)) {
+    offered_ = {};
+  }
+  const std::scoped_lock lock(mutex_);
+  if (*plan_ == offered_) {
+    return false;
+  }
+  const auto before = std::exchange(plan_, std::make_shared<const UnreadPlan>(offered_));
+  return !std::ranges::equal(std::views::keys(before->copy_from),
+                             std::views::keys(offered_.copy_from));
+}
+
 void Topics::rebuild(bool thorough) {
   const CatalogPtr before = std::exchange(known_, markers_.known()).catalog;
   const std::int64_t before_ms = std::exchange(refreshed_ms_, context_.steady_ms());
-  if (before != known_.catalog || doubts_tables_ != context_.broker.flag(kTablesDoubtful) ||
+  const bool copies_others = take_plan();
+  const MarkerNotes awaited = std::exchange(awaited_, known_.awaited());
+  if (before != known_.catalog || copies_others || awaited != awaited_ ||
+      doubts_tables_ != context_.broker.flag(kTablesDoubtful) ||
       config_version_ != context_.broker.log().state().config_version) {
     read_settings(known_.catalog.get());
     thorough = true;
@@ -319,7 +395,7 @@ void Topics::advance_clock(const TopicMap& topics, bool new_catalog, std::int64_
   if (has_catalog && new_catalog) {
     trusted_ms_ = known_.catalog->trusted_ms;
   } else if (!has_catalog &&
-             std::ranges::none_of(topics, [](const auto& one) { return one.second->uploads; })) {
+             std::ranges::none_of(topics, [](const auto& one) { return one.second->writes(); })) {
     trusted_ms_ = 0;
   } else if (trusted_ms_ == 0) {
     trusted_ms_ = std::min(now_ms, oldest_to_upload_ms(context_.local, topics));
@@ -348,8 +424,9 @@ void Topics::refresh() {
 void Topics::refresh_if_due() {
   const std::scoped_lock lock(refresh_mutex_);
   const ArchiveState now = markers_.known();
-  if (now.catalog != known_.catalog || now.current() != known_.current() ||
-      now.lead != known_.lead || context_.steady_ms() - refreshed_ms_ >= 1000 ||
+  if (now.catalog != known_.catalog || now.safe != known_.safe ||
+      now.current() != known_.current() || now.awaited() != awaited_ || now.lead != known_.lead ||
+      context_.steady_ms() - refreshed_ms_ >= 1000 ||
       config_version_ != context_.broker.log().state().config_version) {
     rebuild(false);
   }
@@ -408,15 +485,18 @@ std::uint64_t Topics::floor() {
   rebuild(true);
   std::uint64_t floor = floor_of_markers();
   for (const auto topics = all(); const auto& [name, topic] : *topics) {
-    if (!topic->uploads) {
+    if (!topic->writes()) {
       continue;
     }
-    floor = std::min(floor, log.dispatched);
     // A catalog that is being written may have the topic of before its deletion.
     if (topic->deleted_at > log.min_phys && topic->entry_in(known_.safe.get()) == nullptr &&
         !(known_.safe_marker && known_.safe_marker->notes.carries(name, topic->deleted_at))) {
       floor = std::min(floor, topic->deleted_at - 1);
     }
+    if (!topic->uploads) {
+      continue;  // the broker keeps its messages until `copied` has passed them
+    }
+    floor = std::min(floor, log.dispatched);
     for (const Topic trusted = as_trusted(*topic); const auto& [id, queue] : trusted.queues) {
       const ArchivedQueue& archived = queue_in(topic->entry_in(known_.safe.get()), id);
       const std::int64_t next =

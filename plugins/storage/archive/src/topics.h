@@ -22,6 +22,19 @@ inline constexpr std::uint32_t kProbedQueues = 1024;
 struct QueueState {
   tenon_queue handle = 0;
   std::int64_t expired_below = 0;
+  /// Unless the topic uploads: the log has no lower offset that the safe catalog lacks.
+  std::int64_t copied = 0;
+};
+
+/// What a master is to do for topics that do not upload.
+struct UnreadPlan {
+  using Offsets = std::map<std::string, std::map<std::uint32_t, std::int64_t>, std::less<>>;
+
+  std::uint64_t lead = 0;  ///< it holds for this time as master only
+  Offsets copy_from{};
+  std::uint64_t copy_below = 0;  ///< in the log
+  Offsets needless_below{};
+  bool operator==(const UnreadPlan&) const = default;
 };
 
 /// Immutable once it is shared.
@@ -37,7 +50,12 @@ struct Topic {
   std::map<std::uint32_t, QueueState> queues{};
   std::uint64_t bytes_max = 0;  ///< as in TopicSettings, like the next
   std::string follows{};
+  bool awaits_catalog = false;  ///< one that this node has not read may have its unread messages
+  bool copies = false;          ///< the plan names it, and it does not upload
 
+  bool writes() const { return uploads || copies; }
+  /// Whether the archive may have what lies between this node's catalog and its log.
+  bool may_have_more() const { return uploads || awaits_catalog; }
   /// Its entry in a catalog, unless that is of a deleted topic.
   const ArchivedTopic* entry_in(const Catalog* catalog) const;
 };
@@ -49,7 +67,8 @@ struct Queue {
   std::uint32_t id = 0;
 
   const ArchivedQueue& archived() const;
-  std::int64_t expired_below() const;
+  QueueState state() const;
+  std::int64_t expired_below() const { return state().expired_below; }
   /// Those that have not expired and end above an offset.
   std::span<const Piece> pieces(std::int64_t from = 0) const;
   std::int64_t min_offset(const tenon_queue_bounds& local) const;
@@ -93,6 +112,10 @@ class Topics {
   /// half of it.
   tenon_status changing(std::string_view name, const std::function<tenon_status()>& change);
   tenon_status seed(tenon_str topic, std::uint32_t id, std::int64_t next, tenon_error* err);
+  /// @return whether it differs from the last
+  bool follow(UnreadPlan plan);
+  /// An empty one on a replica, and while the tables are doubtful.
+  std::shared_ptr<const UnreadPlan> plan() const;
   /// The log must be kept from here on.
   std::uint64_t floor();
   /// While the catalog names objects that are lost, the floor does not rely on it. Thread: any.
@@ -109,6 +132,7 @@ class Topics {
   static std::size_t hint_of(tenon_queue handle) {
     return handle * 0x9E37'79B9'7F4A'7C15U >> (64 - kHintBits);
   }
+  bool take_plan() TENON_REQUIRES(refresh_mutex_);
   void read_settings(const Catalog* catalog) TENON_REQUIRES(refresh_mutex_);
   void rebuild(bool thorough) TENON_REQUIRES(refresh_mutex_);
   void advance_clock(const TopicMap& topics, bool new_catalog, std::int64_t passed_ms)
@@ -117,6 +141,7 @@ class Topics {
   std::uint64_t floor_of_markers() const TENON_REQUIRES(refresh_mutex_);
   TopicPtr make_topic(const std::string& name, const TopicSettings& settings, bool thorough) const
       TENON_REQUIRES(refresh_mutex_);
+  void find_states(Topic& topic, std::uint32_t count) const TENON_REQUIRES(refresh_mutex_);
   void opened(std::string_view topic, std::uint32_t id, tenon_queue handle);
   void publish(TopicMap topics);
 
@@ -125,6 +150,8 @@ class Topics {
 
   Mutex refresh_mutex_;  ///< held during calls of the storage, so readers never take it
   ArchiveState known_ TENON_GUARDED_BY(refresh_mutex_){};
+  MarkerNotes awaited_ TENON_GUARDED_BY(refresh_mutex_){};
+  UnreadPlan offered_ TENON_GUARDED_BY(refresh_mutex_){};
   std::optional<std::uint64_t> config_version_ TENON_GUARDED_BY(refresh_mutex_){};
   std::int64_t refreshed_ms_ TENON_GUARDED_BY(refresh_mutex_) = 0;
   std::atomic<std::int64_t> trusted_ms_{0};  ///< 0 while nothing is archived
@@ -139,6 +166,8 @@ class Topics {
   std::shared_ptr<const TopicMap> topics_ TENON_GUARDED_BY(mutex_) =
       std::make_shared<const TopicMap>();
   std::unordered_map<tenon_queue, Queue> queues_ TENON_GUARDED_BY(mutex_){};
+  std::shared_ptr<const UnreadPlan> plan_ TENON_GUARDED_BY(mutex_) =
+      std::make_shared<const UnreadPlan>();
   /// These are the topics for which ignored_retention_ms() is not 0.
   std::map<std::string, std::int64_t> ignored_ms_ TENON_GUARDED_BY(mutex_){};
   std::atomic<bool> any_{false};

@@ -51,7 +51,8 @@ class TopicUpload {
     }
     at.offset = std::max(at.offset, local_min);
     const std::uint64_t first = std::min(position_from(local, at.handle, at.offset), safe_end);
-    at.limit = std::min(safe_end, first + kRoundSegments * local.info().segment_bytes);
+    const std::uint64_t round_end = first + kRoundSegments * local.info().segment_bytes;
+    at.limit = topic_.uploads ? std::min(safe_end, round_end) : safe_end;
     for (bool more = true; more;) {
       more = copy_some(at);
       if (at.offset != queue_in(&entry_, id).next) {
@@ -168,6 +169,13 @@ class TopicUpload {
   }
 
   bool skip_damage(Cursor& at) {
+    // No floor keeps a message that was unread when the copy began.
+    if (const LocalLog& local = context_.local;
+        !topic_.uploads &&
+        (position_from(local, at.handle, at.offset) < local.log_bounds().min_phys ||
+         at.offset < local.bounds(at.handle).min_offset)) {
+      return false;
+    }
     if (!context_.options.skip_damaged) {
       stall(at, "the message is damaged; repair it, or set the option skip_damaged");
       return false;

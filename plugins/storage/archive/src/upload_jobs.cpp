@@ -19,6 +19,18 @@ bool have_same_offsets(const ArchivedTopic& a, const ArchivedTopic& b) {
   });
 }
 
+/// Leaves the topic only what the plan wants copied. @return where that ends in the log
+std::uint64_t narrow_to(const UnreadPlan& plan, Topic& topic) {
+  const auto wanted = plan.copy_from.find(topic.name);
+  std::erase_if(topic.queues, [&](const auto& queue) {
+    return wanted == plan.copy_from.end() || !wanted->second.contains(queue.first);
+  });
+  for (auto& [id, queue] : topic.queues) {
+    queue.expired_below = std::max(queue.expired_below, wanted->second.at(id));
+  }
+  return plan.copy_below;
+}
+
 }  // namespace
 
 struct UploadJobs::Upload : Job {
@@ -70,7 +82,7 @@ void UploadJobs::start(const Catalog& draft) {
 void UploadJobs::start_one(const Catalog& draft, const std::string& name, State& state) {
   TENON_CHECK(!state.job, "two uploads would archive the same offsets");
   const TopicPtr shared = topics_.find(name);
-  const ArchivedTopic* entry = shared && shared->uploads ? shared->entry_in(&draft) : nullptr;
+  const ArchivedTopic* entry = shared && shared->writes() ? shared->entry_in(&draft) : nullptr;
   if (entry == nullptr) {
     state = {};
     return;
@@ -82,15 +94,16 @@ void UploadJobs::start_one(const Catalog& draft, const std::string& name, State&
     job->outcome.positions.emplace();
   }
   Topic topic = topics_.as_trusted(*shared);
+  const std::uint64_t end =
+      topic.uploads ? safe_end_ : std::min(safe_end_, narrow_to(*topics_.plan(), topic));
   const std::uint64_t bytes =
-      bytes_to_upload(output_.context().local, topic, *entry, safe_end_, kSmallUploadBytes);
+      bytes_to_upload(output_.context().local, topic, *entry, end, kSmallUploadBytes);
   const bool small = bytes <= kSmallUploadBytes;
-  jobs_.start(
-      small ? Jobs::Lane::kSmallUpload : Jobs::Lane::kLargeUpload,
-      job,
-      [job, trusted = std::move(topic), safe_end = safe_end_, most = small ? bytes : UINT64_MAX] {
-        return upload_topic(job->output, trusted, safe_end, most, job->after, job->outcome);
-      });
+  jobs_.start(small ? Jobs::Lane::kSmallUpload : Jobs::Lane::kLargeUpload,
+              job,
+              [job, trusted = std::move(topic), end, most = small ? bytes : UINT64_MAX] {
+                return upload_topic(job->output, trusted, end, most, job->after, job->outcome);
+              });
   state.job = job;
   state.due_ms.reset();
   ++running_;

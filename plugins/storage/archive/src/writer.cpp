@@ -87,6 +87,32 @@ Writer::Writer(const Context& context,
   draft_.segment_bytes = context.local.info().segment_bytes;
   output_.names() = draft_.live_names();
   round_ms_ = context.steady_ms();
+  adopt_leftovers();
+}
+
+/// A stop can leave objects that no catalog names, and nobody checks an archive that was never asked
+/// for. So the next catalog retires them, unless the log is older than the archive.
+void Writer::adopt_leftovers() {
+  const auto is_wanted = [this](const auto& one) {
+    return is_archived(context_, one.second.policy);
+  };
+  if (!context_.options.default_location || !context_.broker.text("replication.plugin").empty() ||
+      draft_.self.name.empty() || std::ranges::any_of(draft_.topics, is_wanted)) {
+    return;
+  }
+  const auto listed = context_.bucket.list(output_.root());
+  const auto is_ahead = [this](const ListedObject& one) {
+    return is_catalog_name(one.name) && CatalogName{one.name}.sequence() > draft_.sequence + 1;
+  };
+  if (!listed || std::ranges::any_of(listed.value(), is_ahead)) {
+    return;
+  }
+  for (const ListedObject& object : listed.value()) {
+    if (object.name.starts_with(output_.root() + "topics/") &&
+        object.name.find('.') == std::string::npos && !draft_.retired.contains(object.name)) {
+      output_.names().insert(object.name);
+    }
+  }
 }
 
 Result<bool> Writer::recover_marker(const Context& context, Markers& markers, std::uint64_t lead) {
@@ -118,17 +144,38 @@ bool Writer::is_void(const Topic& topic, const ArchivedTopic& entry) const {
          std::ranges::all_of(topic.queues, is_empty);
 }
 
+/// An object stays while the log has a part of it, or the copy that follows it would begin within a
+/// segment, which could then never go.
+std::function<bool(const ObjectPtr&)> Writer::needless_in(const Topic& topic) const {
+  const auto plan = topics_.plan();
+  const auto found = plan->needless_below.find(topic.name);
+  if (topic.uploads || found == plan->needless_below.end()) {
+    return [](const ObjectPtr&) { return false; };
+  }
+  return [plan, &below = found->second, log_min = context_.local.log_bounds().min_phys](
+             const ObjectPtr& object) {
+    return object->end_phys <= log_min && std::ranges::all_of(object->spans, [&](const Span& span) {
+             return below.contains(span.queue_id) && span.end <= below.at(span.queue_id);
+           });
+  };
+}
+
 bool Writer::is_round_due() const {
   const auto topics = topics_.all();
   const auto is_outdated = [&](const auto& named) {
     const Topic& topic = *named.second;
     const ArchivedTopic* entry = topic.entry_in(&draft_);
-    return entry != nullptr
-               ? entry->policy != topic.policy || is_void(topic, *entry) ||
-                     (objects_beyond(topic.bytes_max, *entry) > 0 && !merges_.runs(topic.name))
-               : topic.uploads || draft_.topics.contains(topic.name);
+    if (entry == nullptr) {
+      return topic.writes() || draft_.topics.contains(topic.name);
+    }
+    const bool shrinks =
+        objects_beyond(topic.bytes_max, *entry) > 0 ||
+        (!topic.uploads && std::ranges::any_of(entry->objects, needless_in(topic)));
+    return entry->policy != topic.policy || is_void(topic, *entry) ||
+           (shrinks && !merges_.runs(topic.name));
   };
-  return round_wanted_ || context_.counters.flushes_asked > round_flushes_ ||
+  return round_wanted_ || round_plan_ != topics_.plan() ||
+         context_.counters.flushes_asked > round_flushes_ ||
          context_.steady_ms() - round_ms_ >= context_.options.upload_every_ms ||
          context_.local.segment_of(context_.broker.log().state().safe_end) > round_segment_ ||
          std::ranges::any_of(*topics, is_outdated);
@@ -139,8 +186,8 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
   if (topic.entry_in(&draft_) == nullptr) {
     uploads_.cancel(topic.name);
     merges_.cancel(topic.name);
-    changed_ = draft_.topics.erase(topic.name) > 0 || topic.uploads || changed_;
-    if (!topic.uploads) {
+    changed_ = draft_.topics.erase(topic.name) > 0 || topic.writes() || changed_;
+    if (!topic.writes()) {
       return;
     }
     draft_.topics[topic.name] = {
@@ -162,7 +209,8 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
   if (expired > 0) {
     log_info("archive", "objects have expired topic={} count={}", topic.name, expired);
   }
-  if ((!topic.uploads && entry.objects.empty()) || is_void(topic, entry)) {
+  changed_ = std::erase_if(entry.objects, needless_in(topic)) > 0 || changed_;
+  if ((!topic.writes() && entry.objects.empty()) || is_void(topic, entry)) {
     draft_.topics.erase(topic.name);
     changed_ = true;
   }
@@ -176,6 +224,7 @@ void Writer::begin_round() {
           ? log.dispatched
           : std::min(log.dispatched, context_.broker.log().state().safe_end);
   round_segment_ = context_.local.segment_of(safe_end);
+  round_plan_ = topics_.plan();
   topics_.refresh();
   const auto topics = topics_.all();
   // Entries that were never published, of topics that have lost their policy since.

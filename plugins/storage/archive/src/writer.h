@@ -40,7 +40,10 @@ class Writer {
  private:
   struct Deletion;
 
+  void adopt_leftovers();
   bool is_void(const Topic& topic, const ArchivedTopic& entry) const;
+  /// Says whether an object of the topic is a copy of messages that are not unread any more.
+  std::function<bool(const ObjectPtr&)> needless_in(const Topic& topic) const;
   bool is_round_due() const;
   void begin_round();
   void update_entry(const Topic& topic, std::uint64_t log_min);
@@ -74,6 +77,7 @@ class Writer {
   std::int64_t round_ms_ = 0;
   std::uint64_t round_segment_ = 0;
   std::uint64_t round_flushes_ = 0;
+  std::shared_ptr<const UnreadPlan> round_plan_{};
 
   std::shared_ptr<Deletion> deletion_{};
   std::string deletion_problem_{};

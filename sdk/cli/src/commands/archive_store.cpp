@@ -1,6 +1,7 @@
 #include "commands/archive.h"
 #include "local/store_owner.h"
 
+#include "tenon/archive/marker_notes.h"
 #include "tenon/base/cut_mark.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/file.h"
@@ -14,12 +15,19 @@
 namespace tenon::app {
 namespace {
 
-std::vector<std::uint8_t> marker_record(const archive::CatalogName& name) {
+std::vector<std::uint8_t> marker_record(const archive::Catalog& catalog,
+                                        const archive::CatalogName& name) {
   const std::string body = name.marker();
+  archive::MarkerNotes notes;
+  for (const auto& [topic, entry] : catalog.topics) {
+    notes.add_unread(topic);  // only the broker knows which of them have no longer retention
+  }
+  const std::string properties = notes.properties();
   proto::MessageRecord marker;
   marker.topic = archive::kMarkerTopic;
   marker.born_ms = marker.store_ms = epoch_ms(std::chrono::system_clock::now());
   marker.body = as_bytes(body);
+  marker.properties = properties;
   std::vector<std::uint8_t> record(proto::encoded_message_bytes(marker));
   proto::encode_message(marker, std::as_writable_bytes(std::span(record)).data());
   return record;
@@ -42,7 +50,7 @@ Result<> write_restored_files(const archive::Catalog& catalog,
   }
   TENON_TRY(replace_file(store_format::origins_path(root), origins.encode()));
   store_tool::LogWriter log({.growing = {root + "/commitlog"}}, catalog.segment_bytes, start);
-  std::vector<std::uint8_t> record = marker_record(marker);
+  std::vector<std::uint8_t> record = marker_record(catalog, marker);
   TENON_TRY(log.append(record));
   TENON_TRY(log.finish());
   return replace_file(root + "/config/topics.json", catalog.tables.topics);

@@ -31,7 +31,8 @@ std::string kept_for_text(const ops::Retention& one) {
 
 std::string archived_text(const ops::Retention& one) {
   if (!one.archived) {
-    return "no";
+    const std::int64_t copied = one.archived_bytes.value_or(0);
+    return copied > 0 ? size_text(static_cast<std::uint64_t>(copied)) + " unread" : "no";
   }
   return one.archived_bytes ? size_text(static_cast<std::uint64_t>(*one.archived_bytes))
                             : "unknown";

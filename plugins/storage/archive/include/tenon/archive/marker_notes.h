@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -18,11 +19,15 @@ struct MarkerNotes {
   /// Of the deletions before this position, `deleted` has all that end a topic of the catalog.
   std::uint64_t checked_phys = 0;
   DeletedTopics deleted{};
+  /// The topics of which the catalog has unread messages, or "*" for too many to name.
+  std::set<std::string, std::less<>> unread{};
   bool operator==(const MarkerNotes&) const = default;
 
   bool carries(std::string_view topic, std::uint64_t phys) const;
   /// Takes in those that fit so many bytes of properties, and lowers checked_phys to the others.
   void add(const DeletedTopics& more, std::size_t bytes_max);
+  void add_unread(std::string_view topic);
+  bool may_have_unread(std::string_view topic) const;
   std::string properties() const;
 };
 
