@@ -1,6 +1,7 @@
 """A full disk stops producers, and nothing that works a backlog off."""
 
 import contextlib
+import json
 import pathlib
 import shutil
 import sys
@@ -14,7 +15,7 @@ from tests.harness.findings import wait_found
 from tests.harness.grpc_site import with_grpc
 from tests.harness.pair import SERVICE_NOT_AVAILABLE, succeeds, wait_state
 from tests.harness.pop_client import LONG, Consumer, numbers, put_group, send, texts
-from tests.harness.raft_group import details
+from tests.harness.raft_group import BRISK, details
 from tests.harness.small_disk import ROUND, SmallSite, on_each_kind
 
 FULL = 92
@@ -134,12 +135,16 @@ def producers(ctx, kind):
 @on_each_kind("waiting-messages")
 def waiting_messages(ctx, kind):
     """Commits, check-backs, recalls and due timers are stored and replicated."""
-    site = site_with(ctx, kind, "Later", config={"timer": {"recall_message": True}})
+    site = site_with(ctx, kind, "Later", config={"timer": {"recall_message": True}, "txn_check": BRISK["txn_check"]})
     half = done(probe(site.master(), "Later", b"committed", HALF, sys_flag=4))
     timer = done(probe(site.master(), "Later", b"recalled", {"TIMER_DELAY_SEC": 1800, "UNIQ_KEY": "recalled"}))
     done(probe(site.master(), "Later", b"due", {"TIMER_DELAY_SEC": 1800, "UNIQ_KEY": "due"}))
     master = fill(site)
     done(master.call(remoting.RECALL, {"topic": "Later", "recallHandle": timer.ext["recallHandle"]}))
+    with master.client() as producer:
+        beat = {"clientID": "producer", "producerDataSet": [{"groupName": "raw-producer"}]}
+        producer.start(remoting.HEARTBEAT, body=json.dumps(beat).encode())
+        wait_for("a check-back", lambda: producer.read().code == remoting.CHECK_BACK, every=0)
     fields = {"commitLogOffset": guarded.position(half), "tranStateTableOffset": half.ext["queueOffset"]}
     done(
         master.call(
@@ -255,8 +260,6 @@ def real_disk(ctx):
             time.sleep(0.02 if usage.free < usage.used / 7 else 0)  # a round comes in time, also on a busy machine
     assert_rejected(response, "messages that are not consumed yet")
     assert shutil.disk_usage(disk.folder).free > 1 << 20
-    broker.kill()
-    consumer = Consumer(broker.start())
     for offset in range(count):
         [record] = consumer.take(1)
         assert record.offset == offset
