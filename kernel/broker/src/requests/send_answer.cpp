@@ -40,8 +40,12 @@ std::string cause_of_full(const Log& log, const DiskOutlook& outlook) {
   if ((log.log_bounds().health & TENON_HEALTH_DISK_FULL) != 0) {
     return outlook.why_full();
   }
-  return log.stops_producers() ? "no majority of the broker group has room on its disk"
-                               : "the storage is at a limit, which the broker's log names";
+  if (!log.stops_producers()) {
+    return "the storage is at a limit, which the broker's log names";
+  }
+  return log.is_replicated() ? "no majority of the broker group has room on its disk, or messages "
+                               "that await their upload to the archive fill this one"
+                             : "messages that await their upload to the archive fill the disk";
 }
 
 /// Counts neighbouring sends to one topic together.

@@ -74,7 +74,8 @@ Consent GroupConsent::of_group(const tenon_retention& policy) {
   consent.gone_files = waits ? 0 : policy.max_files;
   for (const GroupSurvey::Member& member : group.members) {
     latest_ms = std::max(latest_ms, member.wall_ms.value_or(now_ms));
-    if (member.is_master) {
+    // What lets the master delete, such as the archive's marker, may be at the end of its log.
+    if (member.is_master && std::cmp_less_equal(member.log_end, log_.log_bounds().dispatched)) {
       consent.master_min = static_cast<std::uint64_t>(std::max<std::int64_t>(member.log_min, 0));
     }
     // Trap: the first to clean has room again. The others may delete as much as it has.
