@@ -41,6 +41,7 @@ class SmallSite:
             self._set_other_bytes(node, 0)
             prepare(node)
         self.setup.form()
+        self.setup.settle()
 
     def _set_other_bytes(self, node, count):
         draft = Path(node.folder, "small-disk.new")
