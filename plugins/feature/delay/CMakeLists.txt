@@ -1,11 +1,13 @@
 tenon_library(feature_delay LAYER 5
-  PUBLIC tenon::feature_common
+  PUBLIC tenon::feature_common tenon::letters
   SOURCES
     src/delay_queue.cpp
     src/delay_report.cpp
     src/delay_send.cpp
     src/delay_service.cpp
     src/failed_message.cpp
+    src/letter_carry.cpp
+    src/level_carry.cpp
     src/send_back.cpp
     src/stand_in.cpp
     src/unread_retries.cpp)

@@ -1,5 +1,5 @@
 tenon_library(feature_reports LAYER 5 COLD
-  PUBLIC tenon::feature_common tenon::lag
+  PUBLIC tenon::feature_common tenon::lag tenon::letters
   SOURCES
     src/clients.cpp
     src/consumption.cpp

@@ -14,6 +14,7 @@ tenon_library(feature_timer LAYER 5
     src/timer_report.cpp
     src/timer_rules.cpp
     src/timer_service.cpp
+    src/timer_service_carry.cpp
     src/timer_service_snapshot.cpp
     src/timer_wheel.cpp)
 target_include_directories(tenon_feature_timer INTERFACE src)

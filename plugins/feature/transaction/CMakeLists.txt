@@ -4,6 +4,7 @@ tenon_library(feature_transaction LAYER 5
     src/check_back.cpp
     src/half.cpp
     src/rocksdb_halves.cpp
+    src/txn_carry.cpp
     src/txn_decide.cpp
     src/txn_recovery.cpp
     src/txn_requests.cpp

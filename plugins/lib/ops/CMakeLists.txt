@@ -1,5 +1,5 @@
 tenon_library(ops LAYER 4 COLD
-  PUBLIC tenon::base tenon::proto tenon::lag
+  PUBLIC tenon::base tenon::proto tenon::lag tenon::letters
   SOURCES
     src/cluster.cpp
     src/nodes.cpp

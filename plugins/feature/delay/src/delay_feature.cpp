@@ -2,6 +2,7 @@
 #include "delay_report.h"
 #include "delay_send.h"
 #include "delay_service.h"
+#include "letter_carry.h"
 #include "send_back.h"
 #include "unread_retries.h"
 
@@ -98,6 +99,7 @@ class DelayFeature {
 
   tenon_status lead(std::uint64_t tenure, std::uint64_t log_end, tenon_error* /*err*/) {
     broker_->log().lead(tenure);
+    restore_copy_counts(*broker_);
     service_->start(log_end);
     return TENON_OK;
   }
@@ -118,6 +120,10 @@ class DelayFeature {
   void holds(const tenon_queue_sink* out) {
     service_->holds(*out);
     unread_.hold(*broker_, *out);
+  }
+  void relieve(const tenon_relief* relief) {
+    service_->relieve(relief->below);
+    letters_.relieve(*broker_, *relief);
   }
 
   void metrics(const tenon_metric_sink* out) {
@@ -152,6 +158,7 @@ class DelayFeature {
   std::optional<DelayService> service_{};
   RetryCounter retries_{};
   UnreadRetries unread_{};
+  LetterCarrier letters_{};
 };
 
 }  // namespace

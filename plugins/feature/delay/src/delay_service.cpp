@@ -1,5 +1,7 @@
 #include "delay_service.h"
 
+#include "level_carry.h"
+
 #include "tenon/base/check.h"
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
@@ -26,6 +28,8 @@ constexpr auto kDelayIdlePeriod = 1000ms;  ///< nothing waits: an arrival wakes 
 /// Slices of one level in a round; then the others have their turn, and the watermarks are waited for.
 constexpr int kSlicesPerRound = 64;
 constexpr auto kRoundWait = 3000ms;
+/// Deliveries wait for a carry. The next round of retention goes on.
+constexpr std::uint64_t kLevelCarryNs = 500'000'000;
 /// A record that cannot be read for so long gets a stand-in.
 constexpr std::uint64_t kUnreadablePatienceNs = 3'000'000'000;
 constexpr std::string_view kLacked = "only another member may have its next message";
@@ -288,6 +292,7 @@ DelayService::Left DelayService::deliver_level(Level& level) {
                 "than the longest delay level={} count={}",
                 level.number,
                 bounds.min_offset - level.next);
+      broker_.count_deleted({}, proto::kScheduleTopic, bounds.min_offset - level.next);
       level.next = bounds.min_offset;
     }
     if (level.next >= bounds.max_offset) {
@@ -386,6 +391,7 @@ tenon_status DelayService::deliver_original(const Level& level, const Original& 
             "a damaged delayed message has expired before it was repaired level={} offset={}",
             original.entry.level,
             original.entry.offset);
+  broker_.count_deleted({}, proto::kScheduleTopic, 1);
   return TENON_OK;
 }
 
@@ -419,14 +425,48 @@ Reply DelayService::withdraw(Withdrawal& withdrawal) {
     return {proto::ResponseCode::kSystemBusy, "the delay levels are busy; try again"};
   }
   for (Level& level : state_) {
-    withdraw_level(level, withdrawal);
+    end_first(level, [&](const proto::MessageView& m, std::int64_t due_ms) {
+      return !withdrawal.is_over() &&
+             withdrawal.take(m, due_ms, delay_mark({level.number, level.next}));
+    });
   }
   const bool more = withdrawal.is_over();
   settle();
   return withdrawal.finish(more ? "more" : "");
 }
 
-void DelayService::withdraw_level(Level& level, Withdrawal& withdrawal) {
+void DelayService::relieve(std::uint64_t below) {
+  const std::unique_lock round(round_mutex_, std::chrono::system_clock::now() + kRoundWait);
+  if (!round.owns_lock() || !recovered_) {
+    return;
+  }
+  CarryPlan::Cut cut = planner_.plan(broker_, below, [this](CarryPlan& plan) {
+    for (const Level& level : state_) {
+      plan.add_queue(log_, level.queue, [&](auto from) { return std::max(from, level.next); });
+    }
+  });
+  const std::uint64_t deadline_ns = clock_.mono_ns() + kLevelCarryNs;
+  for (Level& level : state_) {
+    const std::int64_t end = carry_end(log_, {level.number, level.next}, cut);
+    if (level.next >= end || !has_timer(broker_)) {
+      continue;
+    }
+    end_first(level, [&](const proto::MessageView& m, std::int64_t due_ms) {
+      // One that was stamped in the future waits for its delay, and no longer.
+      const std::int64_t now_ms = clock_.wall_ms();
+      due_ms -= std::max<std::int64_t>(m.store_ms - now_ms, 0);
+      return level.next < end && due_ms > now_ms + kCarryLeadMs && clock_.mono_ns() < deadline_ns &&
+             put_into_timer(broker_, m, due_ms, {level.number, level.next});
+    });
+  }
+  if (appended_) {
+    settle();
+  }
+}
+
+/// Calls end(message, due_ms) for the first messages of a level, for as long as that ends them.
+template <class End>
+void DelayService::end_first(Level& level, const End& end) {
   const tenon_queue queue = find_delay_queue(log_, level.number);
   QueueSlice slice;
   Records reader(log_);
@@ -435,13 +475,10 @@ void DelayService::withdraw_level(Level& level, Withdrawal& withdrawal) {
          read_entries(log_, queue, level.next, slice) && slice.first == level.next) {
     for (const tenon_index_entry& entry : std::span(slice.entries).first(slice.n)) {
       const tenon_extent extent{entry.phys, entry.bytes, 0};
-      const auto m =
-          !withdrawal.is_over() && reader.fetch({&extent, 1}) ? reader.record(0) : std::nullopt;
-      // A stand-in stays, because no other broker group can read its original.
+      const auto m = reader.fetch({&extent, 1}) ? reader.record(0) : std::nullopt;
+      // A stand-in stays, because only this level can find its original.
       if (!m || delay_entry_of(m->prepared_offset) ||
-          !withdrawal.take(*m,
-                           delay_due_ms(levels_, level.number, entry, m->store_ms),
-                           delay_mark({level.number, level.next}))) {
+          !end(*m, delay_due_ms(levels_, level.number, entry, m->store_ms))) {
         return;
       }
       ++level.next;

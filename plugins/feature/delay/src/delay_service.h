@@ -13,6 +13,7 @@
 #include "tenon/base/json_file.h"
 #include "tenon/base/result.h"
 #include "tenon/feature/broker.h"
+#include "tenon/feature/carrying.h"
 #include "tenon/feature/log.h"
 #include "tenon/feature/withdrawal.h"
 #include "tenon/proto/bodies.h"
@@ -59,6 +60,7 @@ class DelayService {
   DelayOffsets offsets() const;
   std::int64_t pending() const;  ///< messages of all levels that are not delivered yet
   void holds(const tenon_queue_sink& out) const;  ///< as tenon_feature.holds
+  void relieve(std::uint64_t below);              ///< as tenon_feature.relieve
 
   /// Ends the first messages of each level, between two rounds of deliveries. A level moves only from
   /// its head, so a message that stays holds back those behind it.
@@ -91,7 +93,8 @@ class DelayService {
   tenon_status deliver_original(const Level& level, const Original& original);
   tenon_status deliver(const Level& level, const proto::MessageView& message);
   bool held_up(Level& level, std::string_view reason, tenon_status status);
-  void withdraw_level(Level& level, Withdrawal& withdrawal);
+  template <class End>
+  void end_first(Level& level, const End& end);
   bool settle();
   void count(std::int32_t level);
 
@@ -104,6 +107,7 @@ class DelayService {
 
   std::timed_mutex round_mutex_;  ///< for the following members
   bool recovered_ = false;
+  CarryPlanner planner_{};
   std::uint64_t delivered_ = 0;  ///< and not counted yet, like the next
   std::uint64_t delivered_bytes_ = 0;
   std::vector<Level> state_{};

@@ -25,6 +25,9 @@ void UnreadRetries::list_topics(const Broker& broker) {
 }
 
 void UnreadRetries::hold(Broker& broker, const tenon_queue_sink& out) {
+  if (broker.flag("retention.keep_unconsumed")) {
+    return;
+  }
   if (const std::uint64_t version = broker.log().state().config_version;
       config_version_ != version) {
     list_topics(broker);

@@ -1,4 +1,5 @@
-// Retries that have reached their consumer group's retry topic hold the log until it has read them.
+// Retries that have reached their consumer group's retry topic hold the log until it has read them. With
+// retention.keep_unconsumed the broker sees to that, as for any topic.
 #pragma once
 
 #include "tenon/feature/broker.h"

@@ -4,6 +4,7 @@
 #include "tag_counter.h"
 
 #include "tenon/base/text.h"
+#include "tenon/letters/journal.h"
 #include "tenon/proto/offset_key.h"
 #include "tenon/proto/topics.h"
 
@@ -122,6 +123,9 @@ void write_topic(const Inspector& s,
   out.counter(
       {"rocketmq_throughput_in_total", "Bytes that were sent to the topic."}, sent.bytes, labels);
   if (name.starts_with(kDlqPrefix)) {
+    for (const auto& [id, copies] : s.offsets(letters::kCopiesGroup, name)) {
+      ever -= std::min(copies, ever);
+    }
     out.counter({"rocketmq_send_to_dlq_messages_total", "Messages that became dead letters."},
                 ever,
                 {{"consumer_group", name.substr(kDlqPrefix.size())}, {"is_system", "false"}});

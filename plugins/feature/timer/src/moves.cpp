@@ -195,6 +195,9 @@ Reply Moves::accept(const Request& request) {
   if ((broker_.number("broker.permission") & proto::kPermWrite) == 0) {
     return move_failed("this broker is read-only");
   }
+  if (broker_.flag("retention.stops_producers")) {
+    return move_failed("its disk is full");
+  }
   std::int64_t accepted = 0;
   std::string rejected;
   {

@@ -182,13 +182,9 @@ class TimerFeature {
   }
 
   tenon_status lead(std::uint64_t tenure, std::uint64_t log_end, tenon_error* /*err*/) {
-    std::optional<TimerCheck> told;
-    if (const auto hint = of_master_->newest()) {
-      told = TimerCheck{hint->values.at(0), hint->values.at(1)};
-    }
     broker_->log().lead(tenure);
     moves_->lead();
-    service_->start(log_end, told);
+    service_->start(log_end, master_check());
     leads_ = true;
     mover_.start("timer-moves", [this] { resume_moves(); });
     return TENON_OK;
@@ -204,9 +200,10 @@ class TimerFeature {
   }
 
   void holds(const tenon_queue_sink* out) {
-    service_->holds(*out);
+    service_->holds(*out, leads_.load() ? std::nullopt : master_check());
     moves_->holds(*out);
   }
+  void relieve(const tenon_relief* relief) { service_->relieve(*relief); }
 
   void list_findings(const plugin::FindingSink& out) const {
     if (const std::int64_t count = moving().value_or(0); count > 0 && !moves_->is_attended()) {
@@ -252,6 +249,11 @@ class TimerFeature {
   }
 
  private:
+  std::optional<TimerCheck> master_check() const {
+    const auto hint = of_master_->newest();
+    return hint ? std::optional(TimerCheck{hint->values.at(0), hint->values.at(1)}) : std::nullopt;
+  }
+
   void resume_moves() {
     for (bool more = false; more ? mover_.running() : mover_.sleep(resume_after_);) {
       try {

@@ -29,6 +29,13 @@ constexpr auto kIdlePeriod = 1000ms;           ///< nothing is pending: an arriv
 constexpr int kReadRounds = 512;               ///< as many entries as a round delivers
 constexpr std::size_t kDeliverRound = 32'768;  ///< then the queue is read again
 constexpr auto kLookWait = 3000ms;
+constexpr auto kStallPause = 250ms;
+
+/// Whether only the record's own topic is in the way: it is being deleted, or can get no queue.
+bool is_held_alone(const Log& log, const tenon_record& record, tenon_status status) {
+  return status == TENON_NOT_READY ||
+         (status == TENON_FULL && log.open_queue(plugin::text(record.topic), record.queue_id) == 0);
+}
 
 }  // namespace
 
@@ -54,6 +61,8 @@ void TimerService::start(std::uint64_t log_end, const std::optional<TimerCheck>&
   saved_.store(false, std::memory_order_release);
   appended_ = changed_ = snapshot_taken_ = false;
   retry_ms_ = 0;
+  stalled_until_.reset();
+  damage_limit_ = 0;
   phase_.store(Phase::kRebuilding);
   thread_ = start_thread(
       "timer", [this, of_master] { keep_running("timer", stopping_, [&] { run(of_master); }); });
@@ -119,7 +128,7 @@ void TimerService::run(const std::optional<TimerCheck>& of_master) {
     if (more) {
       continue;
     }
-    const std::int64_t next = wheel_.next_ms();
+    const std::int64_t next = stalled_until_ ? INT64_MAX / 2 : wheel_.next_ms();
     const auto wait = next < 0 ? kIdlePeriod
                                : std::chrono::milliseconds(std::clamp<std::int64_t>(
                                      next - clock_.wall_ms(), 0, kLookAgainMs));
@@ -220,11 +229,6 @@ std::int64_t TimerService::roll_window_ms() const noexcept {
   return std::min(broker_.number("timer.timer_roll_window_sec") * 1000, carry_after_ms(broker_));
 }
 
-void TimerService::holds(const tenon_queue_sink& out) const {
-  const auto safe = checkpoints_.safe();
-  hold_from(log_, proto::kTimerTopic, 0, safe ? timer_done_of(*safe).oldest : 0, out);
-}
-
 Result<> TimerService::advance_digest() {
   const auto safe = checkpoints_.safe();
   return safe ? digest_.advance(*safe) : ok();
@@ -269,6 +273,7 @@ bool TimerService::rebuild(const std::optional<TimerCheck>& of_master) {
   foreign_ = found.foreign;
   changed_ = foreign_ || read_offset_ > 0;
   done_ = {oldest_pending(), read_offset_, found.done_ms};
+  steady_from_ = read_offset_;
   point_ = own_end(log_);
   snapshot_end_ = log_.log_bounds().end;
   if (!found.entries.empty() || foreign_) {
@@ -291,8 +296,13 @@ bool TimerService::rebuild(const std::optional<TimerCheck>& of_master) {
 bool TimerService::step() {
   const std::int64_t now_ms = clock_.wall_ms();
   wheel_.rewind(now_ms);
-  done_.due_ms = std::max(done_.due_ms, now_ms);
+  steady_from_ = std::exchange(step_ms_, now_ms) > now_ms ? read_offset_ : steady_from_;
+  // A clock that was ahead matters only while an entry of that time may be pending.
+  done_.due_ms = done_.oldest >= steady_from_ ? now_ms : std::max(done_.due_ms, now_ms);
   const bool more_read = read_queue();
+  if (stalled_until_ && std::chrono::steady_clock::now() < *stalled_until_) {
+    return more_read;
+  }
   const bool more_due = deliver_due(now_ms);
   retry_ms_ = more_due || retry_ms_ > now_ms ? retry_ms_ : 0;
   return more_due || more_read;
@@ -350,6 +360,7 @@ bool TimerService::read_queue() {
     });
     if (lost > 0) {
       log_error("broker", "retention has deleted waiting scheduled messages count={}", lost);
+      broker_.count_deleted({}, proto::kTimerTopic, lost);
     }
   }
   deleted_below_ = min;
@@ -385,7 +396,8 @@ bool TimerService::deliver_due(std::int64_t now_ms) {
   std::vector<std::int64_t> offsets;
   std::vector<std::int64_t> times;
   std::int64_t last_ms = 0;
-  while (last_ms >= 0 && offsets.size() < kDeliverRound) {
+  const std::size_t most = std::exchange(stalled_until_, std::nullopt) ? 1 : kDeliverRound;
+  while (last_ms >= 0 && offsets.size() < most) {
     last_ms = wheel_.pop(now_ms, slot_);
     TENON_CHECK(slot_.empty() || last_ms <= now_ms, "the wheel gives out an entry before its time");
     offsets.insert(offsets.end(), slot_.begin(), slot_.end());
@@ -398,12 +410,12 @@ bool TimerService::deliver_due(std::int64_t now_ms) {
   const TimerQueue::Fetched fetched(
       queue_, due.first(scattered ? std::min(due.size(), 2 * kDeliverRound) : 0), stopping_);
   std::size_t at = 0;
-  while (at < due.size() && !stopping_.load(std::memory_order_acquire)) {
+  while (at < due.size() && !stalled_until_ && !stopping_.load(std::memory_order_acquire)) {
     // Neither a stop nor the end of a recall comes in the middle of a millisecond.
     const std::int64_t until_ms = times[std::min(at + TimerQueue::kBatch, due.size()) - 1];
     const auto end =
         static_cast<std::size_t>(std::ranges::upper_bound(times, until_ms) - times.begin());
-    for (; at < end; at = std::min(at + TimerQueue::kBatch, end)) {
+    for (; at < end && !stalled_until_; at = std::min(at + TimerQueue::kBatch, end)) {
       const std::size_t n = std::min(TimerQueue::kBatch, end - at);
       deliver(fetched, due.subspan(at, n), std::span(times).subspan(at, n), now_ms);
     }
@@ -413,12 +425,16 @@ bool TimerService::deliver_due(std::int64_t now_ms) {
     forget_recalls(now_ms);
     return false;
   }
-  // After a stop the rest keeps its times, so that recalls still come before their messages.
+  // After a stop or a stall the rest keeps its times, so that recalls still come before their messages.
   for (; at < due.size(); ++at) {
-    wheel_.rewind(times[at]);
-    wheel_.add(times[at], due[at]);
+    put_back(times[at], due[at]);
   }
-  return true;
+  return !stalled_until_;
+}
+
+void TimerService::put_back(std::int64_t look_ms, std::int64_t offset) {
+  wheel_.rewind(look_ms);
+  wheel_.add(look_ms, offset);
 }
 
 void TimerService::deliver(const TimerQueue::Fetched& fetched,
@@ -443,14 +459,7 @@ void TimerService::deliver_items(std::span<const TimerQueue::Item> items,
   for (std::size_t i = 0; i < items.size(); ++i) {
     const proto::MessageView* m = items[i].message;
     if (items[i].damaged) {
-      if (damaged_.insert(items[i].offset).second) {
-        log_error(
-            "broker",
-            "a scheduled message waits until its damaged record is repaired offset={} phys={}",
-            items[i].offset,
-            items[i].phys);
-      }
-      retry_later(items[i].offset, now_ms);
+      wait_for_repair(items[i], now_ms);
       continue;
     }
     if (m == nullptr) {
@@ -477,13 +486,29 @@ void TimerService::deliver_items(std::span<const TimerQueue::Item> items,
       add_rolled(items[i], *times[i]);
     } else if (!recall && look_ms[i] < times[i]->due_ms) {
       // Its time to roll was missed. It waits for its own turn, which follows that of its recall.
-      wheel_.rewind(times[i]->due_ms);
-      wheel_.add(times[i]->due_ms, items[i].offset);
+      put_back(times[i]->due_ms, items[i].offset);
     } else if (!recall) {
       add_delivery(items[i], now_ms);
     }
   }
-  append_batch(now_ms);
+  append_batch(items, look_ms, now_ms);
+}
+
+void TimerService::wait_for_repair(const TimerQueue::Item& item, std::int64_t now_ms) {
+  if (item.phys < damage_limit_) {
+    log_error("broker",
+              "a damaged scheduled message has expired before it was repaired offset={}",
+              item.offset);
+    broker_.count_deleted({}, proto::kTimerTopic, 1);
+    return;
+  }
+  if (damaged_.insert(item.offset).second) {
+    log_error("broker",
+              "a scheduled message waits until its damaged record is repaired offset={} phys={}",
+              item.offset,
+              item.phys);
+  }
+  retry_later(item.offset, now_ms);
 }
 
 void TimerService::add_delivery(const TimerQueue::Item& item, std::int64_t now_ms) {
@@ -527,7 +552,9 @@ void TimerService::add_rolled(const TimerQueue::Item& item, const TimerRecord& r
   origins_.push_back(&item);
 }
 
-void TimerService::append_batch(std::int64_t now_ms) {
+void TimerService::append_batch(std::span<const TimerQueue::Item> items,
+                                std::span<const std::int64_t> look_ms,
+                                std::int64_t now_ms) {
   if (records_.empty()) {
     return;
   }
@@ -546,8 +573,11 @@ void TimerService::append_batch(std::int64_t now_ms) {
       broker_.dropped().note(*origins_[i]->message);
     } else if (is_permanent_failure(results_[i].status)) {
       give_up(*origins_[i], kRefusedByStore, now_ms);
-    } else {
+    } else if (is_held_alone(log_, records_[i], results_[i].status)) {
       retry_later(origins_[i]->offset, now_ms);
+    } else {
+      put_back(look_ms[static_cast<std::size_t>(origins_[i] - items.data())], origins_[i]->offset);
+      stalled_until_ = std::chrono::steady_clock::now() + kStallPause;
     }
   }
 }

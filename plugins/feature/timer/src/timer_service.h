@@ -15,7 +15,7 @@
 // A recall is a record of the timer queue as well, due just before the message that it names; it is
 // kept until the message's time has passed. What is more than the roll window away is written to the
 // end of the queue again when the window is over, so that the retention of the log need not wait for
-// it.
+// it. That happens earlier when retention wants its segment.
 //
 // Memory: 12 bytes for each pending entry and 528 KiB (timer_wheel.h).
 #pragma once
@@ -29,11 +29,13 @@
 
 #include "tenon/base/clock.h"
 #include "tenon/feature/broker.h"
+#include "tenon/feature/carrying.h"
 #include "tenon/feature/log.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/topics.h"
 
 #include <atomic>
+#include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <filesystem>
@@ -72,8 +74,9 @@ class TimerService {
 
   std::size_t pending() const noexcept { return pending_.load(std::memory_order_relaxed); }
   proto::KvTable status() const;  ///< the timer… keys of the runtime table (spec §16.2)
-  /// As tenon_feature.holds. It matters when no master has rolled the messages in time.
-  void holds(const tenon_queue_sink& out) const;
+  /// As tenon_feature.holds. @param of_master  as for start(), on a replica
+  void holds(const tenon_queue_sink& out, const std::optional<TimerCheck>& of_master) const;
+  void relieve(const tenon_relief& relief);  ///< as tenon_feature.relieve
 
   /// Lets the digest follow the last safe checkpoint, in any role.
   Result<> advance_digest();
@@ -130,7 +133,14 @@ class TimerService {
                      std::int64_t now_ms);
   void add_delivery(const TimerQueue::Item& item, std::int64_t now_ms);
   void add_rolled(const TimerQueue::Item& item, const TimerRecord& record);
-  void append_batch(std::int64_t now_ms);
+  void append_batch(std::span<const TimerQueue::Item> items,
+                    std::span<const std::int64_t> look_ms,
+                    std::int64_t now_ms);
+  void put_back(std::int64_t look_ms, std::int64_t offset);
+  void carry(std::uint64_t below);
+  std::vector<TimerWheel::Place> places_before(std::int64_t end) const;
+  void add_companions(std::vector<TimerWheel::Place>& places, std::uint64_t spare_bytes);
+  void wait_for_repair(const TimerQueue::Item& item, std::int64_t now_ms);
   void give_up(const TimerQueue::Item& item, std::string_view reason, std::int64_t now_ms);
   void retry_later(std::int64_t offset, std::int64_t now_ms);
   void forget_recalls(std::int64_t done_ms);
@@ -169,6 +179,13 @@ class TimerService {
   TimerDone done_{};       ///< `oldest` may lag
   std::size_t ended_since_oldest_ = 0;
   std::int64_t retry_ms_ = 0;  ///< something that was due waits in the wheel until then
+  /// The store has refused an append, and gets the next one then.
+  std::optional<std::chrono::steady_clock::time_point> stalled_until_{};
+  std::int64_t step_ms_ = 0;  ///< the clock at the last step
+  /// The entries from this one on were read after the clock last went back.
+  std::int64_t steady_from_ = 0;
+  CarryPlanner planner_{};
+  std::uint64_t damage_limit_ = 0;  ///< of the last relief
   bool foreign_ = false;
   bool changed_ = false;
   bool snapshot_taken_ = false;     ///< since the start

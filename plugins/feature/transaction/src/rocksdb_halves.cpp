@@ -1,13 +1,13 @@
 #include "rocksdb_halves.h"
 
 #include "half.h"
-#include "queue_walk.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/dispatch.h"
 #include "tenon/feature/log_scan.h"
 #include "tenon/feature/put.h"
+#include "tenon/feature/queue_walk.h"
 #include "tenon/proto/java_layout.h"
 #include "tenon/proto/properties.h"
 

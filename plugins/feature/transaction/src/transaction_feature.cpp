@@ -86,6 +86,7 @@ class TransactionFeature {
   }
 
   void holds(const tenon_queue_sink* out) { service_->holds(*out); }
+  void relieve(const tenon_relief* relief) { service_->relieve(*relief); }
 
   void metrics(const tenon_metric_sink* out) {
     put_metric(*out,

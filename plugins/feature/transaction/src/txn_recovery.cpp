@@ -1,10 +1,10 @@
 // What is undecided after a start: op records and halves from the saved positions on, and committed
 // messages whose op record was lost with the process.
-#include "queue_walk.h"
 #include "txn_service.h"
 
 #include "tenon/base/log.h"
 #include "tenon/feature/log_scan.h"
+#include "tenon/feature/queue_walk.h"
 #include "tenon/proto/command.h"
 #include "tenon/proto/properties.h"
 

@@ -36,20 +36,10 @@ void TxnService::check_round() {
   QueueSlice slice;
   Records records(log_);
   std::int64_t at = bounds.min_offset;
-  {
-    const std::scoped_lock lock(mutex_);
-    const std::int64_t pending = table_.pending(round.end);
-    table_.drop_below(bounds.min_offset);
-    if (const std::int64_t lost = pending - table_.pending(round.end); lost > 0) {
-      log_error("broker", "retention has deleted pending half messages count={}", lost);
-    }
-    round.stretch = std::clamp(kStretchPerPending * pending, kStretchMin, kStretchMax);
-  }
+  forget_deleted();
+  round.stretch = std::clamp(kStretchPerPending * counts().pending, kStretchMin, kStretchMax);
   while (!round.stop && !stopping_.load()) {
-    {
-      const std::scoped_lock lock(mutex_);
-      at = table_.next_undecided(at);
-    }
+    at = next_undecided(at);
     if (at >= round.end || !read_entries(log_, queue, at, slice)) {
       break;
     }
@@ -64,6 +54,19 @@ void TxnService::check_round() {
               round.kept,
               round.given_up,
               clock_.wall_ms() - round.start_ms);
+  }
+}
+
+void TxnService::forget_deleted() {
+  const tenon_queue_bounds bounds = log_.bounds(log_.find_queue(kHalfTopic, 0));
+  std::unique_lock lock(mutex_);
+  const std::int64_t pending = table_.pending(bounds.max_offset);
+  table_.drop_below(bounds.min_offset);
+  const std::int64_t lost = pending - table_.pending(bounds.max_offset);
+  lock.unlock();
+  if (lost > 0) {
+    log_error("broker", "retention has deleted pending half messages count={}", lost);
+    broker_.count_deleted({}, kHalfTopic, lost);
   }
 }
 
@@ -172,6 +175,7 @@ void TxnService::pass_over(std::int64_t offset, const std::optional<proto::Messa
   }
   if (note_decision(offset) >= 0) {
     table_.resolve(offset, offset);
+    broker_.count_deleted({}, kHalfTopic, record ? 0 : 1);
   }
 }
 

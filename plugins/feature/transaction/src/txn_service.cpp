@@ -37,6 +37,7 @@ TxnService::TxnService(Broker& broker)
 
 void TxnService::start() {
   stopping_.store(false);
+  carry_below_ = 0;
   const std::int64_t first_ms = plan(clock_.wall_ms());
   thread_ = start_thread("txn-check", [this, first_ms] {
     keep_running("transaction", stopping_, [&] { run(first_ms); });
@@ -96,6 +97,7 @@ void TxnService::run(std::int64_t next_ms) {
   bool taken_over = take_over();
   std::int64_t before_ms = clock_.wall_ms();
   while (wait(wake_ms)) {
+    carry();
     tick();
     const std::int64_t begin_ms = clock_.wall_ms();
     // A clock that is set back puts no round off.

@@ -12,6 +12,7 @@
 #include "tenon/base/clock.h"
 #include "tenon/base/result.h"
 #include "tenon/feature/broker.h"
+#include "tenon/feature/carrying.h"
 #include "tenon/feature/log.h"
 #include "tenon/proto/topics.h"
 
@@ -72,6 +73,7 @@ class TxnService {
   /// Lets the offsets of the group follow the newest checkpoint that is safe. Thread: any
   void commit_offsets();
   void holds(const tenon_queue_sink& out) const;  ///< as tenon_feature.holds
+  void relieve(const tenon_relief& relief);  ///< as tenon_feature.relieve; the thread does it soon
 
   /// Thread: a worker; may read the disk. The answer says what was wrong.
   EndAnswer end(const EndTransaction& request);
@@ -163,6 +165,11 @@ class TxnService {
   [[nodiscard]] tenon_status move_aside(const Half& half);
   void pass_over(std::int64_t offset, const std::optional<proto::MessageView>& record);
   void requeue(Round& round, std::vector<Candidate>& list);
+  void forget_deleted();
+  // txn_carry.cpp
+  void carry();
+  void carry_slice(Round& round, const QueueSlice& slice, std::uint64_t limit);
+  std::int64_t next_undecided(std::int64_t from);  ///< takes the lock
 
   Broker& broker_;
   Log& log_;
@@ -189,6 +196,9 @@ class TxnService {
   Checkpoint offered_{};          ///< thread: the service's
   std::uint64_t planned_by_ = 0;  ///< version of the policy that named the next round
   bool again_soon_ = false;
+  CarryPlanner planner_{};
+  std::atomic<std::uint64_t> carry_below_{0};  ///< of a relief that the thread has not seen
+  std::atomic<std::uint64_t> damage_limit_{0};
 
   std::mutex wait_mutex_;
   std::condition_variable wake_;

@@ -92,6 +92,15 @@ void Broker::count(std::string_view item,
   api_.count(api_.ctx, plugin::str(item), plugin::str(key), value, times);
 }
 
+void Broker::count_deleted(std::string_view group,
+                           std::string_view topic,
+                           std::int64_t n) const noexcept {
+  if (n > 0 && api_.count_deleted != nullptr && !log_.lacks_records()) {
+    api_.count_deleted(
+        api_.ctx, plugin::str(group), plugin::str(topic), static_cast<std::uint64_t>(n));
+  }
+}
+
 tenon_status status_of(const Result<>& result, tenon_error* err) noexcept {
   if (result.has_value()) {
     return TENON_OK;

@@ -65,6 +65,23 @@ std::string without_earlier_failure(const proto::MessageView& message) {
       proto::prop::kOriginMessageId);
 }
 
+std::string properties_for_timer(const proto::MessageView& message, std::int64_t due_ms) {
+  using namespace proto::prop;
+  const bool had_level = message.topic == proto::kScheduleTopic;
+  std::string text;
+  for (proto::PropertyIterator it(message.properties); it.next();) {
+    if (it.name() != kTimerRollTimes &&
+        !(had_level && (it.name() == kDelay || it.name().starts_with("TIMER_")))) {
+      proto::append_property(text, it.name(), it.value());
+    }
+  }
+  if (had_level) {
+    proto::append_property(text, kTimerDeliverMs, std::to_string(due_ms));
+    proto::append_property(text, kTimerOutMs, std::to_string(due_ms - 1));
+  }
+  return text;
+}
+
 bool has_waited_before(std::string_view properties) noexcept {
   return proto::find_property(properties, proto::prop::kRealTopic) &&
          proto::find_property(properties, proto::prop::kCluster);

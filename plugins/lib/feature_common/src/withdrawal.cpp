@@ -27,24 +27,11 @@ constexpr std::size_t kStayingTopicsMax = 100;
 constexpr std::size_t kReasonBytes = 512;
 constexpr std::chrono::seconds kSecureTimeout{5};
 
-/// A message of a delay level becomes a scheduled one, since its delay would otherwise restart.
 std::string properties_for_target(const proto::MessageView& message,
                                   std::int64_t due_ms,
                                   std::string_view broker) {
-  using namespace proto::prop;
-  const bool had_level = message.topic == proto::kScheduleTopic;
-  std::string text;
-  for (proto::PropertyIterator it(message.properties); it.next();) {
-    const bool obsolete = it.name() == proto::kMovedFrom || it.name() == kTimerRollTimes ||
-                          (had_level && (it.name() == kDelay || it.name().starts_with("TIMER_")));
-    if (!obsolete) {
-      proto::append_property(text, it.name(), it.value());
-    }
-  }
-  if (had_level) {
-    proto::append_property(text, kTimerDeliverMs, std::to_string(due_ms));
-    proto::append_property(text, kTimerOutMs, std::to_string(due_ms - 1));
-  }
+  std::string text =
+      proto::without_property(properties_for_timer(message, due_ms), proto::kMovedFrom);
   proto::append_property(text,
                          proto::kMovedFrom,
                          fmt::format("{} {} {}", broker, message.phys_offset, message.store_ms));

@@ -1,5 +1,6 @@
 #include "dead_letter_sends.h"
 
+#include "tenon/letters/journal.h"
 #include "tenon/ops/status.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
@@ -37,6 +38,7 @@ std::string properties_for_resend(std::string_view properties) {
                               kInnerMultiDispatch,
                               kInnerMultiQueueOffset,
                               kPoppedProperty,
+                              letters::kDiedAt,
                               std::string_view("POP_CK")};
   std::string kept;
   for (proto::PropertyIterator it(properties); it.next();) {

@@ -11,20 +11,16 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <map>
 #include <memory>
 #include <optional>
-#include <span>
 #include <utility>
 
 namespace tenon::ops {
 namespace {
 
-using Mark = DeadLetterQueue::Mark;
-
-/// Keeps an entry of the journal far below the size limit of a message.
-constexpr std::size_t kMarksPerEntry = 4096;
+using letters::append_offset;
+using letters::Mark;
 
 /// The offsets of one queue that a change concerns.
 struct Chosen {
@@ -64,20 +60,13 @@ Result<> read_journal(Cluster& cluster, const std::string& tag, Use use) {
   }
 }
 
-/// {"queue":0,"state":"resent","offsets":[[3,5]]}: from 3 to before 5.
 Result<> write_entry(const Cluster& cluster,
                      const LetterChange& change,
                      const QueueRange& range,
-                     std::span<const Mark> marks) {
+                     std::string body) {
   Outgoing entry{.topic = std::string(kJournalTopic), .queue = 0, .born_ms = change.now_ms};
   proto::append_property(entry.properties, proto::prop::kTags, change.group);
-  proto::JsonWriter out(entry.body);
-  out.begin_object().member("queue", range.queue).member("state", to_string(change.to));
-  out.key("offsets").begin_array();
-  for (const Mark& mark : marks) {
-    out.begin_array().value(mark.begin).value(mark.end).end_array();
-  }
-  out.end_array().end_object();
+  entry.body = std::move(body);
   const Request config{proto::RequestCode::kGetTopicConfig, {{"topic", entry.topic}}};
   // An account that may not create it is left with what the broker creates for a send.
   entry.create_topic = cluster.call(range.broker, config).has_error() &&
@@ -101,19 +90,10 @@ Result<> write_journal(const Cluster& cluster,
                        const LetterChange& change,
                        const QueueRange& range,
                        const std::vector<Mark>& marks) {
-  for (std::size_t at = 0; at < marks.size(); at += kMarksPerEntry) {
-    const std::size_t count = std::min(kMarksPerEntry, marks.size() - at);
-    TENON_TRY(write_entry(cluster, change, range, std::span(marks).subspan(at, count)));
+  for (std::string& body : letters::encode_entries(range.queue, change.to, marks)) {
+    TENON_TRY(write_entry(cluster, change, range, std::move(body)));
   }
   return ok();
-}
-
-/// Of a letter that was pending.
-void append_offset(std::vector<Mark>& runs, std::int64_t offset) {
-  if (runs.empty() || runs.back().end != offset) {
-    runs.push_back({offset, offset, LetterState::kPending});
-  }
-  ++runs.back().end;
 }
 
 Result<> commit_handled_offset(const Cluster& cluster,
@@ -315,12 +295,16 @@ Result<> discard_runs(const Cluster& cluster,
 Result<std::vector<Mark>> filtered_runs(const Cluster& cluster,
                                         const LetterChange& change,
                                         DeadLetterQueue queue) {
-  TENON_TRY(queue.range, change.filter.narrow(cluster, change.group, queue.range));
-  queue.passed = std::clamp(queue.passed, queue.range.begin, queue.range.end);
-  if (change.filter.topic.empty()) {
-    return queue.pending_runs();
-  }
+  const LetterFilter& filter = change.filter;
+  TENON_TRY(const QueueRange stored, filter.narrow(cluster, change.group, queue.range));
+  queue.passed = std::max(queue.passed, stored.begin);
   std::vector<Mark> runs;
+  if (filter.topic.empty() && filter.since_ms <= 0) {  // these need not be read
+    DeadLetterQueue early = queue;
+    early.range.end = stored.end;
+    runs = early.pending_runs();
+    queue.passed = std::max(queue.passed, stored.end);
+  }
   queue.range.begin = queue.passed;
   Reader reader(cluster, dead_letter_topic(change.group), {queue.range}, {.body = {0, true}});
   while (cluster.keep_going()) {
@@ -328,12 +312,29 @@ Result<std::vector<Mark>> filtered_runs(const Cluster& cluster,
     if (!letter) {
       return runs;
     }
-    if (change.filter.has_topic_of(*letter) &&
-        queue.state_of(letter->offset) == LetterState::kPending) {
+    if (filter.passes(*letter) && queue.state_of(letter->offset) == LetterState::kPending) {
       append_offset(runs, letter->offset);
     }
   }
   return Error{Errc::kTimeout, "the search among the dead letters was broken off"};
+}
+
+/// Their copies are pending, at offsets that the change does not know.
+Error carried_meanwhile() {
+  return {
+      Errc::kConflict,
+      "the broker has just stored these dead letters again, to free its disk; repeat the change"};
+}
+
+bool has_carried(const DeadLetterQueue& queue, const Mark& run) {
+  for (auto it = queue.marks.upper_bound(run.begin);
+       it != queue.marks.end() && it->second.begin < run.end;
+       ++it) {
+    if (it->second.state == LetterState::kCarried) {
+      return true;
+    }
+  }
+  return false;
 }
 
 /// Each run has the state that its letters are in.
@@ -346,6 +347,9 @@ Result<std::vector<Mark>> choose_letters(const Cluster& cluster,
   std::vector<Mark> runs;
   for (const LetterId& id : change.letters) {
     if (id.broker == queue.range.broker && id.queue == queue.range.queue) {
+      if (queue.state_of(id.offset) == LetterState::kCarried) {
+        return carried_meanwhile();
+      }
       if (const LetterState state = queue.state_of(id.offset);
           change.again || state == LetterState::kPending) {
         runs.push_back({id.offset, id.offset + 1, state});
@@ -374,7 +378,7 @@ Chosen still_chosen(const LetterChange& change,
   }
   if (change.letters.empty()) {
     for (const Mark& run : chosen.runs) {
-      queue.add(run);
+      letters::add_mark(queue.marks, run);
     }
     const std::vector<Mark> left = queue.pending_runs();
     chosen.passable = left.empty() ? queue.range.end : left.front().begin;
@@ -407,6 +411,10 @@ struct QueueChange {
     TENON_TRY(const auto queues, dead_letter_queues(one, change.group));
     const auto queue = std::ranges::find(
         queues, range.queue, [](const DeadLetterQueue& q) { return q.range.queue; });
+    if (queue != queues.end() &&
+        std::ranges::any_of(planned, [&](const Mark& run) { return has_carried(*queue, run); })) {
+      return carried_meanwhile();
+    }
     const Chosen chosen = queue == queues.end() ? Chosen() : still_chosen(change, planned, *queue);
     if (const std::int64_t gone = offsets_in(planned) - offsets_in(chosen.runs); gone > 0) {
       outcome.warnings.push_back(
@@ -422,25 +430,6 @@ struct QueueChange {
 };
 
 }  // namespace
-
-std::string_view to_string(LetterState state) noexcept {
-  return std::array{"pending", "resent", "discarded"}[static_cast<std::size_t>(state)];
-}
-
-void DeadLetterQueue::add(const Mark& mark) {
-  if (mark.begin >= mark.end) {
-    return;
-  }
-  for (auto it = marks.upper_bound(mark.begin); it != marks.end() && it->second.begin < mark.end;) {
-    Mark& old = it->second;
-    if (old.begin < mark.begin) {
-      marks[mark.begin] = {old.begin, mark.begin, old.state};
-    }
-    old.begin = mark.end;
-    it = old.begin < old.end ? std::next(it) : marks.erase(it);
-  }
-  marks[mark.end] = mark;
-}
 
 LetterState DeadLetterQueue::state_of(std::int64_t offset) const {
   if (const auto it = marks.upper_bound(offset); it != marks.end() && it->second.begin <= offset) {
@@ -464,8 +453,13 @@ std::vector<Mark> DeadLetterQueue::pending_runs() const {
   return runs;
 }
 
-bool LetterFilter::has_topic_of(const Message& letter) const {
-  return topic.empty() || letter.property(proto::prop::kRetryTopic) == topic;
+std::int64_t died_ms(const Message& letter) {
+  return letters::died_ms(letter.properties, letter.store_ms);
+}
+
+bool LetterFilter::passes(const Message& letter) const {
+  return (topic.empty() || letter.property(proto::prop::kRetryTopic) == topic) &&
+         died_ms(letter) >= since_ms && died_ms(letter) <= until_ms;
 }
 
 Result<QueueRange> LetterFilter::narrow(const Cluster& cluster,
@@ -485,6 +479,17 @@ Result<QueueRange> LetterFilter::narrow(const Cluster& cluster,
 
 std::int64_t DeadLetterQueue::pending() const {
   return offsets_in(pending_runs());
+}
+
+std::int64_t DeadLetterQueue::kept() const {
+  std::int64_t count = range.end - range.begin;
+  for (const auto& [end, mark] : marks) {
+    if (mark.state == LetterState::kCarried) {
+      count -=
+          std::clamp(end, range.begin, range.end) - std::clamp(mark.begin, range.begin, range.end);
+    }
+  }
+  return count;
 }
 
 std::string dead_letter_topic(std::string_view group) {
@@ -511,10 +516,9 @@ Result<std::vector<DeadLetterQueue>> dead_letter_queues(Cluster& cluster,
   }
   std::map<const DeadLetterQueue*, std::int64_t> first_phys;
   const auto take = [&](const Message& entry) -> Result<> {
-    const auto document = proto::JsonDocument::parse(entry.body);
-    const proto::JsonNode root = document.has_value() ? document.value().root() : proto::JsonNode();
+    const auto told = letters::decode_entry(entry.body);
     const auto queue = std::ranges::find_if(queues, [&](const DeadLetterQueue& q) {
-      return q.range.broker == entry.broker && q.range.queue == root["queue"].integer();
+      return told && q.range.broker == entry.broker && q.range.queue == told->queue;
     });
     if (queue == queues.end() || entry.property(proto::prop::kTags) != group) {
       return ok();
@@ -524,14 +528,10 @@ Result<std::vector<DeadLetterQueue>> dead_letter_queues(Cluster& cluster,
                 read_one(cluster, topic, queue->range, queue->range.begin, {0, true}));
       first_phys[&*queue] = first ? first->phys : 0;
     }
-    // An entry in front of the first letter is about deleted ones, whose offsets may be in use again.
-    const proto::JsonNode runs =
-        entry.phys > first_phys[&*queue] ? root["offsets"] : proto::JsonNode();
-    for (std::size_t i = 0; i < runs.size(); ++i) {
-      queue->add(
-          {runs.at(i).at(0).integer().value_or(0),
-           runs.at(i).at(1).integer().value_or(0),
-           root["state"].string() == "resent" ? LetterState::kResent : LetterState::kDiscarded});
+    if (entry.phys > first_phys[&*queue]) {
+      for (const Mark& mark : told->marks) {
+        letters::add_mark(queue->marks, mark);
+      }
     }
     return ok();
   };

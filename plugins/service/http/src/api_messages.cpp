@@ -189,7 +189,7 @@ ops::Result<> list_dead_letters(const ApiCall& call) {
   std::int64_t kept = 0;
   std::int64_t pending = 0;
   for (const ops::DeadLetterQueue& queue : queues) {
-    kept += queue.range.end - queue.range.begin;
+    kept += queue.kept();
     pending += queue.pending();
     ops::QueueRange& range = browse.ranges.emplace_back(queue.range);
     if (!with_done.value_or(false)) {
@@ -202,9 +202,14 @@ ops::Result<> list_dead_letters(const ApiCall& call) {
     }
   }
   browse.wanted = [&](const ops::Message& letter) {
-    return with_done.value_or(false) || ops::state_of(queues, letter) == ops::LetterState::kPending;
+    const ops::LetterState state = ops::state_of(queues, letter);
+    return with_done.value_or(false) ? state != ops::LetterState::kCarried
+                                     : state == ops::LetterState::kPending;
   };
-  TENON_TRY(const MessagePage page, read_page(call, browse));
+  TENON_TRY(MessagePage page, read_page(call, browse));
+  for (ops::Message& letter : page.messages) {
+    letter.store_ms = ops::died_ms(letter);
+  }
   call.out.member("pending", pending).member("kept", kept);
   write_page(call, browse, page, positions, [&](const ops::Message& letter) {
     call.out.member("state", ops::to_string(ops::state_of(queues, letter)));

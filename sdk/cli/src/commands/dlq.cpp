@@ -65,7 +65,7 @@ int list_dlq_groups(const Context& context, Cluster& cluster) {
       std::int64_t kept = 0;
       std::int64_t pending = 0;
       for (const ops::DeadLetterQueue& queue : must(ops::dead_letter_queues(brokers, group))) {
-        kept += queue.range.end - queue.range.begin;
+        kept += queue.kept();
         pending += queue.pending();
       }
       table.add(group, kept, pending);
@@ -89,15 +89,18 @@ int list_dlq(const Context& context, const DlqCommand& o) {
   for (const ops::DeadLetterQueue& queue : queues) {
     ops::QueueRange& range =
         ranges.emplace_back(must(filter.narrow(brokers, o.group, queue.range)));
+    range.end = queue.range.end;
     range.begin = o.with_resent ? range.begin : std::clamp(queue.passed, range.begin, range.end);
   }
   ops::Reader reader(brokers, ops::dead_letter_topic(o.group), ranges, {});
   const auto stopped = [&] { return context.stop.wait(std::chrono::milliseconds(0)); };
-  while (const auto letter = must(reader.next())) {
+  while (auto letter = must(reader.next())) {
     const ops::LetterState state = ops::state_of(queues, *letter);
-    if ((!o.with_resent && state != ops::LetterState::kPending) || !filter.has_topic_of(*letter)) {
+    if ((!o.with_resent && state != ops::LetterState::kPending) ||
+        state == ops::LetterState::kCarried || !filter.passes(*letter)) {
       continue;
     }
+    letter->store_ms = ops::died_ms(*letter);
     std::string text = message_output(context, o.format, *letter, ops::to_string(state));
     if (!context.json && !o.format.raw && !o.format.lines) {
       const std::string_view topic = letter->property(proto::prop::kRetryTopic);

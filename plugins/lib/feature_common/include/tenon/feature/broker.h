@@ -58,6 +58,8 @@ class Broker final : public Clock {
              std::string_view key,
              std::uint64_t value,
              std::uint64_t times = 1) const noexcept;
+  /// As tenon_host_feature.count_deleted. What only this node lacks is not counted.
+  void count_deleted(std::string_view group, std::string_view topic, std::int64_t n) const noexcept;
 
  private:
   const plugin::Host& host_;

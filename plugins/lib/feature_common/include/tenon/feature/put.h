@@ -50,6 +50,9 @@ inline constexpr std::string_view kRefusedByStore =
 /// The properties for a retry or dead letter of this message. A retry that was sent on to an ordinary
 /// topic is a message of that topic, and loses RETRY_TOPIC and ORIGIN_MESSAGE_ID.
 std::string without_earlier_failure(const proto::MessageView& message);
+/// The properties with which a waiting message goes on in a timer. One of a delay level becomes a
+/// scheduled one, since its delay would otherwise restart.
+std::string properties_for_timer(const proto::MessageView& message, std::int64_t due_ms);
 /// Whether a send is of a message that has waited in a broker, and that its consumer sends on.
 bool has_waited_before(std::string_view properties) noexcept;
 /// Removes from a send what the timer has added at an earlier delivery.

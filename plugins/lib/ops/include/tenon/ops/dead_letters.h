@@ -1,18 +1,14 @@
-// The dead letters of a consumer group. A queue cannot forget single messages, so what became of them
-// is recorded beside it, on the same broker:
-//
-// - The offset of the group tenon_cli_dlq: all in front of it are dealt with.
-// - Messages in the topic TENON_DLQ_JOURNAL, tagged with the group: these offsets were resent or
-//   discarded. They are younger than their dead letters, so retention deletes them later.
+// The dead letters of a consumer group. tenon/letters/journal.h has how their states are stored.
 #pragma once
 
+#include "tenon/letters/journal.h"
 #include "tenon/ops/changes.h"
 #include "tenon/ops/cluster.h"
 #include "tenon/ops/reader.h"
+#include "tenon/proto/topics.h"
 
 #include <cstdint>
 #include <limits>
-#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -20,30 +16,27 @@
 
 namespace tenon::ops {
 
-inline constexpr std::string_view kJournalTopic = "TENON_DLQ_JOURNAL";
-inline constexpr std::string_view kResendGroup = "tenon_cli_dlq";
+inline constexpr std::string_view kJournalTopic = proto::kLettersJournal;
+inline constexpr std::string_view kResendGroup = proto::kLettersGroup;
 
-enum class LetterState : std::uint8_t { kPending, kResent, kDiscarded };
-std::string_view to_string(LetterState state) noexcept;
+using LetterState = letters::State;
+using letters::to_string;
 
 struct DeadLetterQueue {
-  struct Mark {
-    std::int64_t begin = 0;
-    std::int64_t end = 0;
-    LetterState state = LetterState::kResent;
-  };
+  using Mark = letters::Mark;
   QueueRange range{};
-  std::int64_t passed = 0;               ///< within the range: none in front of it is pending
-  std::map<std::int64_t, Mark> marks{};  ///< by their end; none overlap
+  std::int64_t passed = 0;  ///< within the range: none in front of it is pending
+  letters::Marks marks{};
 
-  /// Takes the place of what earlier marks say of these offsets.
-  void add(const Mark& mark);
   LetterState state_of(std::int64_t offset) const;
   /// The runs of pending offsets.
   std::vector<Mark> pending_runs() const;
   std::int64_t pending() const;
+  std::int64_t kept() const;  ///< whatever their state; a letter and its copies count once
 };
 
+/// When it became a dead letter. The broker may have stored it again since.
+std::int64_t died_ms(const Message& letter);
 std::string dead_letter_topic(std::string_view group);
 /// None if the group has never had one.
 Result<std::vector<DeadLetterQueue>> dead_letter_queues(Cluster& cluster, const std::string& group);
@@ -69,8 +62,9 @@ struct LetterFilter {
   std::int64_t since_ms = 0;
   std::int64_t until_ms = std::numeric_limits<std::int64_t>::max();
 
-  bool has_topic_of(const Message& letter) const;
-  /// The part of a queue of that group's dead letters that lies within the times.
+  bool passes(const Message& letter) const;
+  /// The part of a queue of that group's dead letters that was stored within the times. Behind it
+  /// there may be copies of letters that died within them.
   Result<QueueRange> narrow(const Cluster& cluster,
                             const std::string& group,
                             QueueRange range) const;
