@@ -224,11 +224,9 @@ TEST_SUITE("store_file/spread") {
     s.fill_to(9);
     CHECK(s.has("a", 9));
     s.use() = {{"/a", 9001}, {"/b", 9002}, {"/c", 9003}};
-    s.retain(0);
-    CHECK(s.put().status == TENON_FULL);
+    CHECK((s.retain(0).health & TENON_HEALTH_DISK_FULL) != 0);
     s.use()["/c"] = 9000;
-    s.retain(0);
-    CHECK(s.put().status == TENON_OK);
+    CHECK((s.retain(0).health & TENON_HEALTH_DISK_FULL) == 0);
   }
 
   TEST_CASE("the table of the storage has the disk use of each folder, and the least") {
