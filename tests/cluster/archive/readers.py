@@ -285,14 +285,15 @@ def overtaken(ctx):
     send(broker, range(5), TOPIC)
     for group, offset in (("stopped", 1), ("slow", 1), ("seeks", 5)):
         commit(broker, group, offset)
+    offsets = Path(broker.store, "config", "consumerOffset.json")
+    wait_for("a first round of retention", lambda: offsets.exists() and "#counting" in offsets.read_text())
     broker.prepared("hour-ahead")
     believe_clock(broker)
     broker.wait_logged(f'overtaken a consumer group group="stopped" topic={TOPIC} missed=4')
     with broker.client() as c:
         for group, offset in (("new", 0), ("seeks", 1), ("TOOLS_CONSUMER", 1), ("slow", 2), ("slow", 2)):
             assert c.pull(TOPIC, 0, offset, group=group).code == OFFSET_MOVED
-    commit(broker, "later", 0)
-    broker.wait_logged('overtaken a consumer group group="later"')
+    broker.wait_logged('overtaken a consumer group group="slow"')
     [moved] = broker.wait_logged("moved past expired messages")
     assert f'group="slow" topic={TOPIC} queue=0 missed=3' in moved
     assert len(broker.wait_logged("overtaken", '"stopped"')) == 1 and not any(

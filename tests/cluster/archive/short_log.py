@@ -202,10 +202,10 @@ def full_disk_forced(ctx):
 
 @case("full-disk-unforced")
 def full_disk_unforced(ctx):
-    """Sends are rejected and nothing is lost, until the operator takes the way out that the error names."""
+    """Sends are rejected and nothing is lost, until the operator gives the retries up."""
     broker, switch = with_unread_retry(ctx, disk_clean_pct=75, disk_full_pct=90)
     switch("disk-full")
-    broker.wait_logged("the disk is full", "waiting_reserved_hours = 0")
+    broker.wait_logged("disk is full, producers are rejected")
     assert found(broker, "failed", RETRIES)
     broker.config["retention"]["waiting_reserved_hours"] = 0
     broker.argv()

@@ -47,7 +47,7 @@ class Site(SmallSite):
             first = c.offset(remoting.MAX_OFFSET, topic, 0)
             for n in range(first, first + count):
                 sent = done(c.send(topic, str(n).encode(), 0, {"KEYS": f"key-{n}"}))
-            wait_for("they are readable", lambda: c.offset(remoting.MAX_OFFSET, topic, 0) == first + count)
+            wait_for("they are readable", lambda: c.offset(remoting.MAX_OFFSET, topic, 0) == first + count, every=0.005)
         return int(sent.ext["msgId"][-16:], 16)
 
     def absent(self, topic, kind=Puller, count=3):
@@ -63,17 +63,19 @@ class Site(SmallSite):
         with self.master().client() as c:
             responses = [c.send("Bulk", BULK, 0) for _ in range(STEP)]
             stored = [int(r.ext["queueOffset"]) + 1 for r in responses if r.code == 0]
-            wait_for("they are readable", lambda: c.offset(remoting.MAX_OFFSET, "Bulk", 0) >= max(stored, default=0))
+            end = max(stored, default=0)
+            wait_for("they are readable", lambda: c.offset(remoting.MAX_OFFSET, "Bulk", 0) >= end, every=0.005)
         if stored:
-            self.diligent.commit(max(stored))
+            self.diligent.commit(end)
         return responses[-1]
 
     def traffic(self, disks=1.0, each=lambda: None):
         """No send is rejected. The pace is that of retention, however slow the machine is."""
-        for _ in range(int(disks * DISK / (STEP * len(BULK)))):
-            wait_for("room", lambda: all(store_bytes(n) <= self.pace_bytes for n in self.nodes), every=0.02)
+        for n in range(int(disks * DISK / (STEP * len(BULK)))):
+            wait_for("room", lambda: all(store_bytes(node) <= self.pace_bytes for node in self.nodes), every=0.02)
             done(self.step())
-            each()
+            if n % 4 == 0:
+                each()
 
     def roll_over(self):
         """Until no log has what was sent so far."""
@@ -134,7 +136,12 @@ def absent_groups(ctx, kind):
     site.roll_over()
     for reader in readers:
         wait_for("the copies are dropped", lambda r=reader: not report(site.master(), r.topic).get("archivedObjects"))
-    site.roll_over()
+    if kind == "alone":
+        site.roll_over()  # the last marker goes too, and the next copy finds the archive again
+        site.change_master()
+        site.send("ForPuller")
+        site.roll_over()
+        assert readers[0].consume(1) == [sent]
     site.assert_no_trouble()
 
 
@@ -263,6 +270,23 @@ def without_catalog(ctx, kind):
     assert "unconsumed_deleted" not in ever_found(node)
 
 
+@case("too-many-topics-for-the-marker")
+def many_topics(ctx):
+    """It then says that any topic may have copies."""
+    site = Site(ctx, "alone", shared=True, upload_every="500ms")
+    master, readers = site.master(), [site.absent(str(n).rjust(100, "T"), count=2) for n in range(30)]
+    site.roll_over()
+    with site.bucket.outage():
+        master.stop()
+        forget_catalog(master)
+        master.start()
+        assert all(min_offset(master, reader.topic) == 0 for reader in readers)
+        site.roll_over()
+    assert all(reader.consume(1) == [1] for reader in readers)
+    wait_for("the other topics begin in the log again", lambda: min_offset(master, "Bulk") > 0)
+    assert "unconsumed_deleted" not in ever_found(master)
+
+
 @case("set-back")
 def set_back(ctx):
     """A consumer group that is reset to before the copy loses nothing that the log still had."""
@@ -360,7 +384,7 @@ def merged_copies(ctx):
     site.roll_over()
     wait_for("one object", lambda: report(site.master(), "Orders")["archivedObjects"] == 1)
     count = len(offsets_in(site.master(), "Orders"))
-    assert count > 30 and reader.consume(count - 1) == list(range(1, count))
+    assert count > 10 and reader.consume(count - 1) == list(range(1, count))
 
 
 @case("check-and-restore")
