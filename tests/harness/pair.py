@@ -151,6 +151,13 @@ def lose_tail(broker, offset):
                 f.write(bytes(start + SEGMENT - offset))
 
 
+def flip_bit(broker, response):
+    """In the record of that send, which lies in the first segment and has more than 2,000 bytes."""
+    with open(os.path.join(broker.store, "commitlog", "0" * 20), "r+b") as f:
+        at = int(response.ext["msgId"][16:], 16) + 2000
+        os.pwrite(f.fileno(), bytes([os.pread(f.fileno(), 1, at)[0] ^ 1]), at)
+
+
 def start_without(master, replica):
     """Starts a master while its replica hangs, so that it goes on without what that one has."""
     replica.freeze()

@@ -1,12 +1,12 @@
 """Features as plug-in files of tenon-broker: the default ones, and what happens without one of them."""
 
 import json
-import os
 import sys
 
 from tests import harness
 from tests.harness import case, wait_for
 from tests.harness.findings import findings, wait_found
+from tests.harness.pair import flip_bit
 from tests.harness.remoting import CHECK_BACK, CLEAN_UNUSED, END_TRANSACTION, HEARTBEAT, SEND_BACK
 
 DELAY, TIMER, TRANSACTION = (f"tenon.feature.{name}" for name in ("delay", "timer", "transaction"))
@@ -119,12 +119,6 @@ def stranded(ctx):
     words = (f"up to 1 messages wait for {feature}" for feature in (DELAY, TIMER, TRANSACTION))
     assert wait_found(restart(DELAY, TIMER, TRANSACTION), "messages_stranded", *words)["severity"] == "critical"
     assert not findings(restart())
-
-
-def flip_bit(broker, response):
-    with open(os.path.join(broker.store, "commitlog", "0" * 20), "r+b") as f:
-        at = int(response.ext["msgId"][16:], 16) + 2000
-        os.pwrite(f.fileno(), bytes([os.pread(f.fileno(), 1, at)[0] ^ 1]), at)
 
 
 @case("damaged-records")

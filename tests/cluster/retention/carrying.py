@@ -7,10 +7,10 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, done, remoting, wait_for, web
+from tests.harness import case, done, guarded, remoting, wait_for, web
 from tests.harness.disk_image import Disk
 from tests.harness.findings import findings
-from tests.harness.pair import SEGMENT, inject_faults, log_min, succeeds
+from tests.harness.pair import SEGMENT, flip_bit, inject_faults, log_min, succeeds
 from tests.harness.servers import Broker, merged, tool
 from tests.harness.small_disk import ROUND, SmallSite, on_each_kind, store_bytes
 from tests.harness.workload import COMMIT, HALF
@@ -310,6 +310,20 @@ def letters_broken_off(ctx):
         wait_for("it is listed once", lambda: site.listed("--with-resent", sure=False) == ["letter"])
 
 
+@case("letters-with-access-control")
+def letters_with_access_control(ctx):
+    """The broker needs no account to carry, and the copy is closed to those who could not read the original."""
+    broker = guarded.Broker(ctx, config={"retention": {"round_ms": 100, "file_reserved_hours": 0}}).with_topics()
+    with broker.caller(guarded.APP) as c:
+        web.give_up(c, "billing", done(c.send("Orders", b"letter", 0)))
+        for _ in range(3):
+            done(c.send("Orders", bytes(120_000), 0))
+    with broker.caller(guarded.ADMIN) as c:
+        copy = wait_for("the copy", lambda: remoting.records(c.pull("%DLQ%billing", 0, 1).body))[0]
+    assert copy.body == b"letter"
+    guarded.refused(broker.ask(guarded.OTHER, remoting.VIEW, {"offset": copy.physical}))
+
+
 @case("letters-expire")
 def letters_expire(ctx):
     """A copy does not make a letter younger. One that has expired is given up above 75 %, and counted."""
@@ -350,6 +364,29 @@ def forced_losses(ctx):
     site.fill_to(89)
     for topic in (TIMER, LEVELS, HALVES):
         site.wait_metric("tenon_unconsumed_deleted_total", 2, topic=topic)
+
+
+@case("damaged")
+def damaged(ctx):
+    """A record that cannot be read holds the log until it has expired. Then it is given up, and counted."""
+    site = Site(ctx, "alone")
+    node = site.master()
+    half = {"TRAN_MSG": "true", "PGROUP": "raw-producer"}
+    sent = [
+        site.send("timer", {"TIMER_DELAY_MS": str(30 * DAY_MS)}, 4000),
+        site.send("half", half, 4000, sys_flag=HALF),
+    ]
+    node.stop()
+    for response in sent:
+        flip_bit(node, response)
+    node.start()
+    site.ask_for_relief()
+    node.wait_logged("waits until its damaged record is repaired")
+    assert log_min(node) == 0
+    site.let_four_days_pass()
+    site.wait_deleted(SEGMENT)
+    for topic in (TIMER, HALVES):
+        site.wait_metric("tenon_unconsumed_deleted_total", 1, topic=topic)
 
 
 @case("no-byte-left")

@@ -1,7 +1,5 @@
 #include "tenon/feature/carrying.h"
 
-#include "tenon/feature/log_scan.h"
-
 #include <algorithm>
 #include <iterator>
 
@@ -70,9 +68,22 @@ CarryPlan::Cut CarryPlanner::plan(Broker& broker,
 }
 
 std::uint64_t damage_limit(const Log& log, const tenon_relief& relief) {
-  return relief.expired_ms == 0 || log.is_doubtful()
-             ? 0
-             : position_before(log, log.log_bounds().min_phys, relief.expired_ms);
+  const std::uint64_t segment = log.info().segment_bytes;
+  if (relief.expired_ms == 0 || segment == 0 || log.is_doubtful()) {
+    return 0;
+  }
+  std::uint64_t limit = 0;
+  Records reader(log);
+  for (std::uint64_t at = (log.log_bounds().min_phys / segment + 1) * segment; at <= relief.below;
+       at += segment) {
+    const auto first =
+        reader.fetch_at(static_cast<std::int64_t>(at)) ? reader.record(0) : std::nullopt;
+    if (first && first->store_ms > relief.expired_ms) {
+      break;
+    }
+    limit = first ? at : limit;
+  }
+  return limit;
 }
 
 }  // namespace tenon::feature
