@@ -43,7 +43,7 @@ def expect(condition, complaint):
         raise Lacks(complaint)
 
 
-def eventually(what, check):
+def eventually(what, check, every=0.3):
     last = None
 
     def passes():
@@ -56,7 +56,7 @@ def eventually(what, check):
         return not last
 
     try:
-        wait_for(what, passes, every=0.3)
+        wait_for(what, passes, every=every)
     except AssertionError as e:
         raise AssertionError(f"{what}: {last or e}") from e
 

@@ -5,10 +5,11 @@ import time
 
 from tests.harness import alarms, done, remoting, sized, tool, wait_for
 from tests.harness.absent import BODY_BYTES, Member, Popper, Puller, Receiver, produce
-from tests.harness.findings import ever_found, wait_found
+from tests.harness.findings import ever_found, findings, wait_ended, wait_found
 from tests.harness.grpc_site import with_grpc
 from tests.harness.pair import SERVICE_NOT_AVAILABLE, log_min, succeeds
 from tests.harness.small_disk import SmallSite, on_each_kind, store_bytes
+from tests.harness.workload import Lacks, eventually
 
 CONFIG = {"retention": {"round_ms": 20}, "clients": {"channel_expired_ms": 2000}}
 TOPICS = ("Orders", "Invoices", "Prices", "Weekend")
@@ -35,10 +36,14 @@ class SmallDiskYear:
 
     def pass_disks(self, count):
         """The steady load. It waits for each round, which a load that takes hours to fill a disk never outruns."""
-        site = self.site
-        for _ in range(int(count * site.size / (3 * STEP * BODY_BYTES))):
+        for _ in range(int(count * self.site.size / (3 * STEP * BODY_BYTES))):
             self.step()
-            wait_for("the disks have room", lambda: max(map(store_bytes, site.nodes)) < 0.86 * site.size, every=0.005)
+            eventually("room", self._expect_room, every=0.005)
+
+    def _expect_room(self):
+        for node in self.site.nodes:
+            if store_bytes(node) > 0.86 * self.site.size:
+                raise Lacks(f"{node.address} finds {list(findings(node).values())}")
 
     def leave_groups_behind(self):
         """One is renamed, one drops a topic, and 85 come with a migrated store."""
@@ -83,7 +88,9 @@ class SmallDiskYear:
 
     def expect_no_alarm(self):
         for node in self.site.nodes:
-            assert log_min(node) > self.site.size and not {"disk_full", "disk_filling"} & ever_found(node)
+            assert log_min(node) > self.site.size and "disk_full" not in ever_found(node)
+            for finding in ("disk_filling", "log_held"):
+                wait_ended(node, finding)
             raised = alarms.in_log(node.output(), (*alarms.MEMBER_DOWN, "not_registered", "clock"))
             assert not raised, alarms.describe(raised)
 

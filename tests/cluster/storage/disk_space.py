@@ -178,9 +178,9 @@ def cost(ctx):
     )
     switch("disk-full")
     gone = sum(r.physical < 3 * SEGMENT for r in ledger.receipts.values())
-    broker.wait_logged("unread messages")
-    assert re.findall("unread messages (.* count=[0-9]+)", broker.output()) == [
-        f'group="{GROUP}" topic={TOPIC} count={gone - 5}'
+    broker.wait_logged("has overtaken")
+    assert re.findall(r'has overtaken a consumer group (group="\w.* missed=[0-9]+)', broker.output()) == [
+        f'group="{GROUP}" topic={TOPIC} missed={gone - 5}'
     ]
     for text in ("level=18 count=2", "scheduled messages count=3", "half messages count=1"):
         broker.wait_logged(text)

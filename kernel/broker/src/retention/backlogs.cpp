@@ -25,7 +25,10 @@ void Backlogs::review(std::int64_t expired_ms) {
   if (!log_.is_replica()) {
     readers_.note_subscribed_topics();
   }
-  const Presences before = std::exchange(presences_, {});
+  Presences before = std::exchange(presences_, {});
+  if (std::exchange(was_replica_, log_.is_replica()) != log_.is_replica()) {
+    before.clear();  // a new master has yet to hear of the members
+  }
   for (const std::string& topic : readers_.consumable_topics()) {
     std::vector<Queue> queues = queues_of(topic);
     const std::vector<Reader> readers = queues.empty() ? std::vector<Reader>() : readers_.of(topic);
@@ -73,35 +76,46 @@ void Backlogs::claim(const Reader& reader, std::vector<Queue>& queues, const Pre
   }
 }
 
-/// Members get as long to return as a silent client stays connected. A group whose offset has fallen
-/// behind the log has had that time already, before a restart or under another master.
+/// POP moves the offset of an absent group past what was deleted, so the offset alone does not tell.
+bool Backlogs::is_overtaken(const Reader& reader, const Unread& unread) const {
+  return std::ranges::any_of(unread, [&](const auto& one) {
+    const auto& [queue, from] = one;
+    const GroupQueue place{reader.group, queue->topic, static_cast<std::int32_t>(queue->id)};
+    return from < queue->bounds.min_offset || from <= readers_.offsets.note(Note::kCounted, place);
+  });
+}
+
+/// Members get as long to return as a silent client stays connected. A group that retention has
+/// overtaken has had that time already, before a restart or under another master.
 bool Backlogs::has_abandoned(const Reader& reader, const Unread& unread, const Presences& before) {
-  if (log_.is_replica()) {
-    return false;
-  }
   const std::string& topic = unread.front().first->topic;
   const auto last = before.find({reader.group, topic});
   const bool is_new = last == before.end();
   Presence& now = presences_[{reader.group, topic}] = {reader.offsets};
-  const Consumers& consumers = readers_.consumers;
   // Some clients commit and send no heartbeat.
-  if ((!is_new && last->second.offsets != reader.offsets) ||
+  const auto has_moved = [&](const auto& one) {
+    const auto& [queue, from] = one;
+    const auto was = last->second.offsets.find(static_cast<std::int32_t>(queue->id));
+    return was != last->second.offsets.end() && was->second != from &&
+           from > queue->bounds.min_offset;
+  };
+  const Consumers& consumers = readers_.consumers;
+  if ((!is_new && std::ranges::any_of(unread, has_moved)) ||
       (consumers.pull_view(reader.group, topic).online &&
        !consumers.has_left(reader.group, topic))) {
     return false;
   }
-  const auto is_gone = [](const auto& one) { return one.second < one.first->bounds.min_offset; };
-  const bool is_overtaken = std::ranges::any_of(unread, is_gone);
+  const bool was_overtaken = is_overtaken(reader, unread);
   const std::int64_t now_ms = steady_ms(clock_);
   const std::int64_t returned_by_ms = now_ms - config_.channel_expired_ms;
   if (is_new) {
-    now.absent_since_ms = is_overtaken ? returned_by_ms : now_ms;
+    now.absent_since_ms = was_overtaken ? returned_by_ms : now_ms;
   } else {
     now.absent_since_ms = last->second.absent_since_ms.value_or(now_ms);
   }
   const auto is_old = [this](const auto& one) { return has_expired(*one.first, one.second); };
   return now.absent_since_ms <= returned_by_ms &&
-         (is_overtaken || std::ranges::any_of(unread, is_old));
+         (was_overtaken || std::ranges::any_of(unread, is_old));
 }
 
 bool Backlogs::has_expired(const Queue& queue, std::int64_t offset) const {

@@ -57,7 +57,8 @@ class Backlogs {
         readers_(readers),
         clock_(clock) {}
 
-  /// Reads the offsets and the members. A replica knows no members, so there nothing is abandoned.
+  /// Reads the offsets and the members. A replica knows no members, so it can only guess what is
+  /// abandoned.
   /// @param expired_ms  messages up to this time have expired
   void review(std::int64_t expired_ms);
   /// What the last review has found, one for each queue.
@@ -90,6 +91,7 @@ class Backlogs {
 
   std::vector<Queue> queues_of(const std::string& topic) const;
   void claim(const Reader& reader, std::vector<Queue>& queues, const Presences& before);
+  bool is_overtaken(const Reader& reader, const Unread& unread) const;
   bool has_abandoned(const Reader& reader, const Unread& unread, const Presences& before);
   bool has_expired(const Queue& queue, std::int64_t offset) const;
   std::int64_t first_unexpired(const Queue& queue, std::int64_t from) const;
@@ -101,6 +103,7 @@ class Backlogs {
   const Clock& clock_;
   std::int64_t expired_ms_ = 0;
   std::vector<Queue> queues_{};
+  bool was_replica_ = false;
   Presences presences_{};  ///< by group and topic
 };
 

@@ -2,6 +2,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 
@@ -12,6 +13,7 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::int64_t kLossReportedMs = 86'400'000;
+constexpr std::int64_t kLossLoggedMs = 3'600'000;
 constexpr auto kAtSync = Offsets::Keep::kAtSync;
 
 }  // namespace
@@ -24,38 +26,34 @@ void Losses::begin() {
   const std::scoped_lock lock(mutex_);
   if (counts() && readers_.offsets.note(Note::kCounting, {}) < 0) {
     for (const std::string& topic : readers_.consumable_topics()) {
-      take_new(topic);
+      for (const Reader& reader : readers_.of(topic)) {
+        take_new(reader, topic);
+      }
     }
     readers_.offsets.set_note(Note::kCounting, {}, 1, kAtSync);
   }
 }
 
-Losses::Counts Losses::take_new(const std::string& topic) {
-  struct Gone {
-    std::int64_t from = 0;
-    std::int64_t to = 0;
-    bool was_unread = false;
-  };
-  std::map<std::int32_t, Gone> queues;
-  Counts lost;
-  for (const Reader& reader : readers_.of(topic)) {
-    for (const auto& [id, offset] : reader.offsets) {
-      const auto [entry, is_first] = queues.try_emplace(id);
-      Gone& gone = entry->second;
-      if (is_first) {
-        gone.from = readers_.offsets.note(Note::kCounted, {{}, topic, id});
-        gone.to = log_.bounds(log_.find_queue(topic, static_cast<std::uint32_t>(id))).min_offset;
-      }
-      if (const auto count = gone.to - std::max({offset, gone.from, std::int64_t{0}}); count > 0) {
-        lost[reader.group] += count;
-        gone.was_unread = true;
-      }
+std::int64_t Losses::take_new(const Reader& reader, const std::string& topic) {
+  Offsets& offsets = readers_.offsets;
+  const std::string_view owner = reader.of_dead_letters ? proto::kLettersGroup : reader.group;
+  const Offsets::QueueOffsets marks = offsets.notes(Note::kCounted, {owner, topic});
+  std::int64_t lost = 0;
+  bool is_overtaken = false;
+  bool has_returned = false;
+  for (const auto& [id, offset] : reader.offsets) {
+    const std::int64_t oldest =
+        log_.bounds(log_.find_queue(topic, static_cast<std::uint32_t>(id))).min_offset;
+    const std::int64_t mark = marks.contains(id) ? marks.at(id) : 0;
+    if (const std::int64_t from = std::max(offset, mark); from < oldest) {
+      lost += oldest - from;
+      offsets.set_note(Note::kCounted, {owner, topic, id}, oldest, kAtSync);
     }
+    is_overtaken = is_overtaken || offset < oldest;
+    has_returned = has_returned || (mark > 0 && offset > mark);
   }
-  for (const auto& [id, gone] : queues) {
-    if (gone.was_unread) {
-      readers_.offsets.set_note(Note::kCounted, {{}, topic, id}, gone.to, kAtSync);
-    }
+  if (has_returned && !is_overtaken) {
+    offsets.end_notes({Note::kCounted}, {owner, topic});
   }
   return lost;
 }
@@ -63,9 +61,28 @@ Losses::Counts Losses::take_new(const std::string& topic) {
 void Losses::count(const std::string& topic) {
   const std::scoped_lock lock(mutex_);
   if (counts() && readers_.offsets.note(Note::kCounting, {}) > 0) {
-    for (const auto& [group, count] : take_new(topic)) {
-      add_locked(group, topic, count);
+    for (const Reader& reader : readers_.of(topic)) {
+      add_locked(reader.group, topic, take_new(reader, topic));
     }
+  }
+}
+
+/// On a small disk, a group that has left loses messages in every round.
+void Losses::log_new() {
+  const std::int64_t now_ms = steady_ms(clock_);
+  std::erase_if(logged_ms_, [&](const auto& one) { return now_ms - one.second >= kLossLoggedMs; });
+  for (auto it = unlogged_.begin(); it != unlogged_.end();) {
+    const auto& [names, count] = *it;
+    if (!logged_ms_.try_emplace(names, now_ms).second) {
+      ++it;
+      continue;
+    }
+    log_warn("broker",
+             "retention has overtaken a consumer group group={} topic={} missed={}",
+             quote_text(excerpt(names.first)),
+             quote_if_needed(excerpt(names.second)),
+             count);
+    it = unlogged_.erase(it);
   }
 }
 
@@ -74,16 +91,10 @@ void Losses::count_all() {
     count(topic);
   }
   std::unique_lock lock(mutex_);
-  const auto unlogged = std::exchange(unlogged_, {});
+  log_new();
+  const bool is_stored = std::exchange(is_stored_, true);
   lock.unlock();
-  for (const auto& [names, count] : unlogged) {
-    log_warn("broker",
-             "retention has overtaken a consumer group group={} topic={} missed={}",
-             quote_text(excerpt(names.first)),
-             quote_if_needed(excerpt(names.second)),
-             count);
-  }
-  if (const auto stored = unlogged.empty() ? ok() : readers_.offsets.sync(); !stored) {
+  if (const auto stored = is_stored ? ok() : readers_.offsets.sync(); !stored) {
     log_warn("broker", "these counts are not stored yet reason=\"{}\"", stored.error().detail);
   }
 }
@@ -94,23 +105,28 @@ void Losses::count_for(const GroupQueue& queue) {
       log_.find_queue(queue.topic, static_cast<std::uint32_t>(queue.queue_id));
   const std::int64_t oldest = log_.bounds(handle).min_offset;
   if (committed >= 0 && committed < oldest && !readers_.topics.is_system(queue.topic) &&
-      readers_.offsets.note(Note::kCounted, {{}, queue.topic, queue.queue_id}) < oldest) {
+      !proto::is_system_group(queue.group) &&
+      readers_.offsets.note(Note::kCounted, queue) < oldest) {
     count(std::string(queue.topic));
   }
 }
 
 void Losses::add(std::string_view group, std::string_view topic, std::int64_t count) {
-  if (const std::scoped_lock lock(mutex_); count > 0 && !log_.is_replica()) {
+  if (const std::scoped_lock lock(mutex_); !log_.is_replica()) {
     add_locked(group, topic, count);
   }
 }
 
 void Losses::add_locked(std::string_view group, std::string_view topic, std::int64_t count) {
+  if (count == 0) {
+    return;
+  }
   Offsets& offsets = readers_.offsets;
   const std::int64_t before = std::max<std::int64_t>(offsets.note(Note::kLost, {group, topic}), 0);
   offsets.set_note(Note::kLost, {group, topic}, before + count, kAtSync);
   offsets.set_note(Note::kLostAt, {group, topic}, clock_.wall_ms(), kAtSync);
   unlogged_[{std::string(group), std::string(topic)}] += count;
+  is_stored_ = false;
 }
 
 std::vector<Losses::Row> Losses::rows(std::optional<std::string_view> group) {

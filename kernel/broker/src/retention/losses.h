@@ -48,12 +48,13 @@ class Losses {
   void list_findings(std::vector<Finding>& out);
 
  private:
-  using Counts = std::map<std::string, std::int64_t>;  ///< by group
+  using Names = std::pair<std::string, std::string>;  ///< group and topic
 
   bool counts() const;
-  /// Returns what each group has lost since the last call for this topic.
-  Counts take_new(const std::string& topic) TENON_REQUIRES(mutex_);
+  /// Returns how many messages it has lost since the last call.
+  std::int64_t take_new(const Reader& reader, const std::string& topic) TENON_REQUIRES(mutex_);
   void count(const std::string& topic);
+  void log_new() TENON_REQUIRES(mutex_);
   void add_locked(std::string_view group, std::string_view topic, std::int64_t count)
       TENON_REQUIRES(mutex_);
 
@@ -61,8 +62,9 @@ class Losses {
   const Readers readers_;
   const Clock& clock_;
   Mutex mutex_;
-  /// By group and topic.
-  std::map<std::pair<std::string, std::string>, std::int64_t> unlogged_ TENON_GUARDED_BY(mutex_){};
+  std::map<Names, std::int64_t> unlogged_ TENON_GUARDED_BY(mutex_){};
+  std::map<Names, std::int64_t> logged_ms_ TENON_GUARDED_BY(mutex_){};  ///< by the steady clock
+  bool is_stored_ TENON_GUARDED_BY(mutex_) = true;
 };
 
 }  // namespace tenon::broker

@@ -20,6 +20,8 @@ constexpr double kHeldMinPct = 5;
 /// So many rounds leave the features the time to move a few messages out of the way.
 constexpr std::int64_t kReliefRounds = 5;
 constexpr std::int64_t kDiskMarginPct = 5;
+/// What could be deleted may still stay, as on a replica whose master has room.
+constexpr std::chrono::seconds kUndeletedGrace{30};
 
 std::string holder_text(const LogHold& hold) {
   switch (hold.kind) {
@@ -94,14 +96,12 @@ bool DiskOutlook::review(const LogHold& hold, const tenon_retention_result& disk
   };
   const OptionalFlag forcibly = config_.clean_forcibly;
   const std::scoped_lock lock(mutex_);
-  seen_ = {hold,
-           pct(log.end - from),
-           forcibly == OptionalFlag::kUnset ? pct(kept_from - log.min_phys) : 0,
-           pct(log.end - log.min_phys)};
+  seen_ = {hold, pct(log.end - from), pct(log.end - log.min_phys)};
+  const double deletable_pct = forcibly == OptionalFlag::kUnset ? pct(kept_from - log.min_phys) : 0;
 
   const Sample now{steady_ms(clock_), log.end - from};
   const Sample least = add_sample(now);
-  const double kept_pct = disk.disk_pct_x100 / 100.0 - seen_.deletable_pct;
+  const double kept_pct = disk.disk_pct_x100 / 100.0 - deletable_pct;
   const double room_pct = std::max(config_.disk_full_pct - kept_pct, 0.0);
   const double grown_pct = pct(now.held_bytes - least.held_bytes);
   const bool grows = grown_pct > kGrowthShare * room_pct;
@@ -116,6 +116,9 @@ bool DiskOutlook::review(const LogHold& hold, const tenon_retention_result& disk
       threatens ? std::optional(threatens_since_ms_.value_or(now.ms)) : std::nullopt;
   threat_lasts_ =
       threatens_since_ms_ && now.ms - *threatens_since_ms_ >= kReliefRounds * config_.round_ms;
+  if (!threatens || threat_lasts_) {
+    deletable_pct_ = deletable_pct;
+  }
   return threatens;
 }
 
@@ -146,6 +149,7 @@ void DiskOutlook::list_findings(std::vector<Finding>& out) const {
       log_.is_replica() ? "this replica may stop copying messages" : "sends are rejected";
   constexpr const char* kRemedy = "add space, or find what takes it";
   const std::scoped_lock lock(mutex_);
+  const bool is_filling = static_cast<double>(used - limit_pct + kDiskMarginPct) > deletable_pct_;
   if (is_full) {
     out.push_back({Severity::kCritical,
                    "disk_full",
@@ -156,14 +160,15 @@ void DiskOutlook::list_findings(std::vector<Finding>& out) const {
                                           used,
                                           full_pct),
                    kRemedy});
-  } else if (static_cast<double>(used - limit_pct + kDiskMarginPct) > seen_.deletable_pct) {
+  } else if (is_filling || 2 * used > limit_pct + full_pct) {
     out.push_back({Severity::kWarning,
                    "disk_filling",
                    fmt::format("{}% of the disk is used; above {}% {}",
                                used,
                                forces_first ? limit_pct : full_pct,
                                forces_first ? "unexpired messages may be deleted" : effect),
-                   kRemedy});
+                   kRemedy,
+                   is_filling ? std::chrono::seconds(0) : kUndeletedGrace});
   }
   if (threat_lasts_ || (is_full && threatens_since_ms_)) {
     out.push_back(hold_finding(is_full));

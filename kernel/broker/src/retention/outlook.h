@@ -43,7 +43,6 @@ class DiskOutlook {
   struct Seen {
     LogHold hold{};
     double held_pct = 0;
-    double deletable_pct = 0;
     double log_pct = 0;
     std::optional<std::int64_t> full_in_ms{};
   };
@@ -59,6 +58,8 @@ class DiskOutlook {
   mutable Mutex mutex_;
   std::deque<Sample> samples_ TENON_GUARDED_BY(mutex_){};  ///< held_bytes ascend
   Seen seen_ TENON_GUARDED_BY(mutex_){};
+  /// It does not count a hold that may yet be moved out of the way.
+  double deletable_pct_ TENON_GUARDED_BY(mutex_) = 0;
   std::optional<std::int64_t> threatens_since_ms_ TENON_GUARDED_BY(mutex_){};
   bool threat_lasts_ TENON_GUARDED_BY(mutex_) = false;
 };

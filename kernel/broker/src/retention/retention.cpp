@@ -204,7 +204,9 @@ std::uint64_t Retention::look_ahead(const Round& round, const LogHold& waiting) 
   }
   // Waiting messages and dead letters move on when they are asked to, so until then they hold nothing.
   LogHold lowest = waiting.phys < wanted ? waiting : LogHold{};
-  for (Backlog& backlog : backlogs_.under(log_.is_replica() ? Pressure::kNone : Pressure::kForce)) {
+  // A replica expects its master to give abandoned messages up, until it is full of them.
+  const bool keeps_all = log_.is_replica() && (round.disk.health & TENON_HEALTH_DISK_FULL) != 0;
+  for (Backlog& backlog : backlogs_.under(keeps_all ? Pressure::kNone : Pressure::kForce)) {
     const bool moves = (backlog.flags & TENON_BACKLOG_DEAD_LETTERS) != 0;
     if (backlog.hold.phys < std::min(lowest.phys, moves ? wanted : TENON_NO_LIMIT)) {
       lowest = std::move(backlog.hold);

@@ -199,7 +199,8 @@ void Offsets::erase_locked(std::string_view key) {
 void Offsets::erase_with_notes_locked(std::string_view key) {
   erase_locked(key);
   const auto [topic, group] = split_offset_key(key);
-  for (const Note kind : {Note::kReset, Note::kPending, Note::kRunning}) {
+  for (const Note kind :
+       {Note::kReset, Note::kPending, Note::kRunning, Note::kCounted, Note::kLost, Note::kLostAt}) {
     erase_locked(note_key(kind, group, topic));
   }
 }
@@ -551,21 +552,21 @@ void Offsets::remove_topic(std::string_view topic) {
   positions_.check_again();
   for (const std::string& group : groups_of(topic)) {
     remove(group, topic);
-    end_notes({Note::kLost, Note::kLostAt}, {group, topic});
   }
-  end_notes({Note::kSubscribed, Note::kCounted}, {.topic = topic});
+  end_notes({Note::kSubscribed}, {.topic = topic});
+  for (const std::string_view group : {proto::group_of_failed(topic), proto::kLettersGroup}) {
+    end_notes({Note::kCounted, Note::kLost, Note::kLostAt}, {group, topic});
+  }
 }
 
 void Offsets::remove_group(std::string_view group) {
   set_note(Note::kDeleted, {group}, next_era(era({group})), Keep::kAtSync);
-  std::set<std::string> topics = topics_of(group);
-  for (const std::string& topic : topics) {
+  for (const std::string& topic : topics_of(group)) {
     remove(group, topic);
   }
-  topics.insert({fmt::format("{}{}", proto::kRetryPrefix, group),
-                 fmt::format("{}{}", proto::kDlqPrefix, group)});
-  for (const std::string& topic : topics) {
-    end_notes({Note::kLost, Note::kLostAt}, {group, topic});
+  // It may have no offsets in the topics of its retries and dead letters.
+  for (const std::string_view prefix : {proto::kRetryPrefix, proto::kDlqPrefix}) {
+    end_notes({Note::kLost, Note::kLostAt}, {group, std::string(prefix).append(group)});
   }
 }
 

@@ -50,9 +50,9 @@ enum class Note : std::uint8_t {
   kAppliedDeletions,  ///< of the store: how many deletion records the table reflects (role/deletions.h)
   kSubscribed,        ///< of a topic: 1 once a consumer has subscribed it
   kCounting,          ///< of the store: 1 once its losses are counted (retention/losses.h)
-  kCounted,           ///< of a queue: the losses in front of this offset are counted
-  kLost,              ///< of a group and a topic: how many messages were deleted unconsumed
-  kLostAt             ///< the time of the last of them
+  kCounted,  ///< the group has lost the messages in front of this offset, and not consumed since
+  kLost,     ///< of a group and a topic: how many messages were deleted unconsumed
+  kLostAt    ///< the time of the last of them
 };
 /// In memory of this thread, valid until the next call on it.
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic);
@@ -94,6 +94,7 @@ class Offsets {
   QueueOffsets notes(Note kind, const GroupQueue& of) const;  ///< of all its queues
   enum class Keep : std::uint8_t { kLikeCommit, kAtSync };
   void set_note(Note kind, const GroupQueue& of, std::int64_t value, Keep keep);
+  void end_notes(std::initializer_list<Note> kinds, const GroupQueue& of);  ///< of all its queues
   bool has_room_for_notes() const;
   /// Gives each note of a kind the value that `revise` returns; it is called without a lock.
   using Revise = std::function<std::int64_t(const GroupQueue& of, std::int64_t value)>;
@@ -161,7 +162,6 @@ class Offsets {
   void adopt_locked(const proto::ConsumerOffsetTable& table, bool merge);
   void erase_with_notes_locked(std::string_view key);
   void set_note_locked(std::string_view key, std::int32_t queue_id, std::int64_t value, Keep keep);
-  void end_notes(std::initializer_list<Note> kinds, const GroupQueue& of);  ///< of all its queues
   std::int64_t next_era(std::int64_t era) const;
   std::int64_t find(std::string_view key, std::int32_t queue_id) const;
   void record_locked(std::string_view record);
