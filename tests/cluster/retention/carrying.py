@@ -128,8 +128,8 @@ def next_millisecond():
     return now
 
 
-@on_each_kind("twenty-disks")
-def twenty_disks(ctx, kind):
+@on_each_kind("many-disks")
+def many_disks(ctx, kind):
     """One dead letter and one timer of 40 days are still there, once, also after changes of master."""
     site = Site(ctx, kind)
     site.give_up("letter")
@@ -137,7 +137,7 @@ def twenty_disks(ctx, kind):
     due = int(time.time() * 1000) + 40 * DAY_MS - 1000
     site.send("timer", {"TIMER_DELIVER_MS": str(due)})
     for _ in range(2):
-        site.traffic(10 * DISK)
+        site.traffic(harness.sized(3, full=10) * DISK)
         site.fail_over()
     [after] = site.letters("--with-resent")
     assert after["properties"].pop("TENON_DIED_AT_1")
