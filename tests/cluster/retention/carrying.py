@@ -136,8 +136,9 @@ def many_disks(ctx, kind):
     [before] = site.letters()
     due = int(time.time() * 1000) + 40 * DAY_MS - 1000
     site.send("timer", {"TIMER_DELIVER_MS": str(due)})
+    disks = harness.sized(6, full=20)
     for _ in range(2):
-        site.traffic(harness.sized(3, full=10) * DISK)
+        site.traffic(disks // 2 * DISK)
         site.fail_over()
     [after] = site.letters("--with-resent")
     assert after["properties"].pop("TENON_DIED_AT_1")
@@ -148,7 +149,7 @@ def many_disks(ctx, kind):
     assert (last.body, last.props["TIMER_DELIVER_MS"]) == (b"timer", str(due))
     copies, end = int(last.props["TIMER_ROLL_TIMES"]), site.master().end()
     turns = end / (end - log_min(site.master()))
-    assert 19 <= copies <= 2 * turns, f"{copies} copies in {turns} turns of the log"
+    assert disks - 1 <= copies <= 2 * turns, f"{copies} copies in {turns} turns of the log"
     assert "unconsumed_deleted" not in findings(site.master())
 
 
