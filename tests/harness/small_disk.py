@@ -53,6 +53,10 @@ class SmallSite:
         for node in nodes or self.nodes:
             self._set_other_bytes(node, max(int(self.size * percent / 100) - store_bytes(node), 0))
 
+    def used_pct(self, node):
+        other_bytes = int(Path(node.folder, "small-disk").read_text().split()[1])
+        return 100 * (other_bytes + store_bytes(node)) / self.size
+
     def let_four_days_pass(self):
         """Restarts the brokers 100 hours later. It works once."""
         self.setup.settle()

@@ -101,6 +101,26 @@ def consumers(ctx, kind):
     wait_for("sends resume", lambda: probe(site.master(), "Orders").code == 0)
 
 
+@on_each_kind("failing-consumers")
+def failing_consumers(ctx, kind):
+    """Retries and dead letters do not take the last room, so the commands that give messages up still work."""
+    site = site_with(ctx, kind, "Orders")
+    positions = produce(site, "Orders", 4 * COUNT)
+    Popper(site, "pops", "Orders").consume(1)
+    master = fill(site)
+    with master.client() as c:
+        codes = [
+            c.call(remoting.SEND_BACK, {"offset": at, "group": "pulls", "delayLevel": -1}).code for at in positions
+        ]
+    assert codes[0] == 0 and codes[-1] != 0, codes
+    assert site.used_pct(master) < 99
+    if kind != "pair":  # whose replica has stopped copying, and so confirms no entry of the journal
+        wait_routed(site, "%DLQ%pulls")
+        run(site, "dlq", "discard", "pulls", "--all", "--yes")
+    run(site, "group", "reset-offset", "pops", "--topic", "Orders", "--to-end", "--yes")
+    run(site, "group", "delete", "pops", "--with-offsets", "--yes")
+
+
 @on_each_kind("producers")
 def producers(ctx, kind):
     """Each kind of new message is rejected, also by brokers that have just started and have had no round."""

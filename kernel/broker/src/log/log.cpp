@@ -203,6 +203,11 @@ tenon_status Log::refusal(Gate needed) const noexcept {
   return ready == TENON_NOT_LEADER || ready == TENON_FULL ? ready : tenon_status{TENON_BUSY};
 }
 
+bool Log::is_at_head(std::span<const tenon_origin> origins) const noexcept {
+  const std::uint64_t head_end = log_bounds().min_phys + 2 * info_.segment_bytes;
+  return std::ranges::any_of(origins, [&](const auto& origin) { return origin.phys < head_end; });
+}
+
 void Log::append(std::span<tenon_record> records,
                  std::span<tenon_append_result> results,
                  Tenure tenure,
@@ -217,6 +222,11 @@ void Log::append(std::span<tenon_record> records,
   }
   if (tenure != this->tenure()) {
     set_all(results, TENON_NOT_LEADER);
+    return;
+  }
+  // Trap: all or none. A commit's op record must not be stored without its message.
+  if (reserve_.is_full() && !reserve_.admits_own(records, log_bounds().end, is_at_head(origins))) {
+    set_all(results, TENON_FULL);
     return;
   }
   if ((storage_->caps & TENON_STORAGE_AT_OFFSET) == 0 &&
@@ -295,7 +305,7 @@ tenon_status Log::retention(const tenon_retention* policy,
                             tenon_error* error) const noexcept {
   const tenon_status status = call(storage_->retention, policy, result, error);
   if (status >= 0) {
-    reserve_.review(*result, config_.retention.disk_full_pct);
+    reserve_.review(*result, config_.retention.disk_full_pct, log_bounds().end);
   }
   return status;
 }
@@ -344,7 +354,7 @@ void Log::append_locked(std::span<tenon_record> records,
           admission->appended(i, results[i]);
         }
         if (reserve != nullptr) {
-          reserve->take(results[i].bytes);
+          reserve->take(records[i], results[i].bytes);
         }
       }
     }

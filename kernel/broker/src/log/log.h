@@ -268,6 +268,7 @@ class Log final : public LogView, public host::StorageEvents {
   void finish_admitted();
   /// Why nothing can be appended now, or TENON_OK; TENON_FULL stops only producers. With the lock.
   tenon_status refusal(Gate needed) const noexcept;
+  bool is_at_head(std::span<const tenon_origin> origins) const noexcept;
   bool names_held_lmq(const tenon_record& record) const noexcept;  ///< with the lock
   void append_locked(std::span<tenon_record> records,
                      std::span<tenon_append_result> results,
