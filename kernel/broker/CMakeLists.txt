@@ -14,6 +14,7 @@ tenon_library(broker LAYER 4
     src/retention/outlook.cpp
     src/retention/readers.cpp
     src/retention/retention.cpp
+    src/retention/unmatched.cpp
     src/log/reserve.cpp
     src/log/split_batch.cpp
     src/log/trusted_time.cpp

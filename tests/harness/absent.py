@@ -94,8 +94,11 @@ class Receiver(Reader):
 class Member:
     """Sends heartbeats to whichever node is up, and consumes nothing."""
 
-    def __init__(self, ctx, site, group, topics, model="CLUSTERING"):
-        subscriptions = [{"topic": topic, "subString": "*", "subVersion": 1} for topic in topics]
+    def __init__(self, ctx, site, group, topics, model="CLUSTERING", tag=None):
+        wanted = (
+            {"subString": tag, "tagsSet": [tag], "codeSet": [remoting.java_hash(tag)]} if tag else {"subString": "*"}
+        )
+        subscriptions = [{"topic": topic, "subVersion": 1, **wanted} for topic in topics]
         consumer = {"groupName": group, "messageModel": model, "subscriptionDataSet": subscriptions}
         self.beat = json.dumps({"clientID": f"member@{group}", "consumerDataSet": [consumer]}).encode()
         self.stopped, self.clients = threading.Event(), {}

@@ -162,8 +162,8 @@ class BrokerImpl final : public Broker {
   const std::int64_t started_ms_ = steady_ms(clock_);
   std::optional<TrustedTime> trusted_time_{};
   std::unique_ptr<Log> log_{};
-  std::optional<Retention> retention_{};
   std::unique_ptr<PullEngine> pulls_{};
+  std::optional<Retention> retention_{};
   host::PluginList txn_plugins_{TENON_TXN_CHECK_IID};
   CheckPolicy check_policy_{};
   Allocators allocators_{};
@@ -348,8 +348,9 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
   if (log_->info().lmq_max > 0) {
     offsets_.keep_light_file();
   }
-  retention_.emplace(config_, *log_, Readers{topics_, groups_, offsets_, consumers_}, clock_);
   pulls_ = std::make_unique<PullEngine>(config_, *log_);
+  retention_.emplace(
+      config_, *log_, Readers{topics_, groups_, offsets_, consumers_}, *pulls_, clock_);
   const auto delete_lmqs = [this](std::span<tenon_lmq_state> lmqs, Tenure tenure) {
     return role_->deletions().delete_lmqs(lmqs, tenure);
   };

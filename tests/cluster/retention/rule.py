@@ -132,12 +132,15 @@ def abandoned(ctx, kind):
 
 @on_each_kind("unsubscribed")
 def unsubscribed(ctx, kind):
-    """Nothing is consumed in a topic that nobody has subscribed, also after a look with the tool. It only expires."""
+    """Nothing is consumed in a topic that nobody has subscribed, also after a look with the tool, but for
+    what a benchmark has read. It only expires."""
     site = site_with(ctx, kind, "Early", "Late")
     consumed(site)
     early, late = produce(site, "Early", COUNT), produce(site, "Late", COUNT)
     Puller(site, "tenon_cli_consumer", "Early").consume(COUNT)
     deletes_up_to(site, early[0], 87)
+    Puller(site, "tenon_bench_1", "Early").consume(COUNT // 2)
+    deletes_up_to(site, early[COUNT // 2], 87)
     Member(ctx, site, "screens", ["Early"], "BROADCASTING").stop()
     site.fill_to(0)
     change_master(site)
@@ -159,6 +162,32 @@ def unread_retries(ctx, kind):
     deletes_up_to(site, first)
     assert Puller(site, "billing", "%RETRY%billing").consume(COUNT) == list(range(COUNT))
     deletes_up_to(site, last)
+
+
+@on_each_kind("rare-tag")
+def rare_tag(ctx, kind):
+    """A consumer that commits only behind a match holds the log from the next match on, and has lost nothing."""
+    site = site_with(ctx, kind, "Orders")
+    reader = Puller(site, "rare", "Orders")
+    produce(site, "Orders", 1, {"TAGS": "rare"})
+    reader.consume(1)
+    Member(ctx, site, "rare", ["Orders"], tag="rare")
+    produce(site, "Orders", COUNT, {"TAGS": "usual"})
+
+    def pull(offset):
+        with site.master().client() as c:
+            wait_for("a pull", lambda: c.offset(remoting.MAX_OFFSET, "Orders", 0) > COUNT)
+            return c.pull("Orders", 0, offset, expression="rare", group="rare")
+
+    assert int(pull(1).ext["nextBeginOffset"]) == COUNT + 1
+    site.fill_to(87)
+    site.wait_deleted(SEGMENT, site.master())
+    site.fill_to(0)
+    match = produce(site, "Orders", 1, {"TAGS": "rare"})[0]
+    produce(site, "Orders", COUNT, {"TAGS": "usual"})
+    assert len(remoting.records(pull(COUNT + 1).body)) == 1
+    deletes_up_to(site, match, 87)
+    assert reader.committed() == 1 and "unconsumed_deleted" not in findings(site.master())
 
 
 def one_backlog(ctx, kind, retention):
@@ -242,6 +271,20 @@ def held_in_time(ctx, kind):
         wait_for("sends are taken", lambda: c.send("Orders", b"x", 0).code == 0)
     for finding in ("disk_full", "log_held", "disk_filling"):
         wait_ended(site.master(), finding)
+
+
+@case("steady-lag")
+def steady_lag(ctx):
+    """A consumer that stays a tenth of the disk behind is no threat."""
+    site = site_with(ctx, "alone", "Orders")
+    reader = Puller(site, "billing", "Orders")
+    produce(site, "Orders", 2 * COUNT)
+    reader.consume(1)
+    wait_found(site.master(), "log_held")
+    for _ in range(12):
+        produce(site, "Orders", COUNT)
+        reader.consume(COUNT)
+    wait_ended(site.master(), "log_held")
 
 
 def replica_alone(ctx, kind):

@@ -1,5 +1,7 @@
 #include "retention/backlogs.h"
 
+#include "retention/unmatched.h"
+
 #include <algorithm>
 
 namespace tenon::broker {
@@ -37,7 +39,10 @@ void Backlogs::review(std::int64_t expired_ms) {
     }
     const bool is_unsubscribed = readers.empty() && !readers_.was_subscribed(topic);
     for (Queue& queue : queues) {
-      queue.unsubscribed.from = is_unsubscribed ? 0 : INT64_MAX;
+      if (is_unsubscribed) {
+        queue.unsubscribed.from =
+            readers_.benchmarked_until(topic, static_cast<std::int32_t>(queue.id));
+      }
       queues_.push_back(std::move(queue));
     }
   }
@@ -58,6 +63,9 @@ void Backlogs::claim(const Reader& reader, std::vector<Queue>& queues, const Pre
                    : readers_.offsets.positions().find({reader.group, queue.topic, id}).next_offset;
     if (from < queue.bounds.max_offset) {
       (has_offset ? committed : guessed).emplace_back(&queue, std::max<std::int64_t>(from, 0));
+    }
+    if (has_offset && from < queue.bounds.max_offset && !log_.is_replica()) {
+      note_unmatched(readers_, pulls_, {reader.group, queue.topic, id}, queue.handle);
     }
   }
   if (committed.empty() && guessed.empty()) {

@@ -27,6 +27,8 @@
 
 namespace tenon::broker {
 
+class PullEngine;
+
 /// The disk's use is above disk_clean_pct, or also above disk_force_pct.
 enum class Pressure : std::uint8_t { kNone, kClean, kForce };
 
@@ -51,10 +53,15 @@ struct Backlog {
 /// Thread: one worker at a time.
 class Backlogs {
  public:
-  Backlogs(const BrokerConfig& config, const Log& log, const Readers& readers, const Clock& clock)
+  Backlogs(const BrokerConfig& config,
+           const Log& log,
+           const Readers& readers,
+           const PullEngine& pulls,
+           const Clock& clock)
       : config_(config),
         log_(log),
         readers_(readers),
+        pulls_(pulls),
         clock_(clock) {}
 
   /// Reads the offsets and the members. A replica knows no members, so it can only guess what is
@@ -100,6 +107,7 @@ class Backlogs {
   const BrokerConfig& config_;
   const Log& log_;
   const Readers readers_;
+  const PullEngine& pulls_;
   const Clock& clock_;
   std::int64_t expired_ms_ = 0;
   std::vector<Queue> queues_{};

@@ -16,6 +16,8 @@ using config::OptionalFlag;
 constexpr std::int64_t kGrowthWindowMs = 3'600'000;
 /// A hold that takes this part of the room within the window has all of it within 20 hours.
 constexpr double kGrowthShare = 0.05;
+/// A lag that has grown by less than this part of the traffic is that of a consumer that keeps up.
+constexpr std::uint64_t kTrafficPerGrowth = 4;
 constexpr double kHeldMinPct = 5;
 /// So many rounds leave the features the time to move a few messages out of the way.
 constexpr std::int64_t kReliefRounds = 5;
@@ -73,7 +75,7 @@ std::string time_text(std::int64_t ms) {
 
 }  // namespace
 
-DiskOutlook::Sample DiskOutlook::add_sample(Sample now) {
+void DiskOutlook::add_sample(Sample now) {
   while (!samples_.empty() && samples_.back().held_bytes >= now.held_bytes) {
     samples_.pop_back();
   }
@@ -81,7 +83,6 @@ DiskOutlook::Sample DiskOutlook::add_sample(Sample now) {
   while (samples_.front().ms < now.ms - kGrowthWindowMs) {
     samples_.pop_front();
   }
-  return samples_.front();
 }
 
 bool DiskOutlook::review(const LogHold& hold, const tenon_retention_result& disk) {
@@ -99,15 +100,20 @@ bool DiskOutlook::review(const LogHold& hold, const tenon_retention_result& disk
   seen_ = {hold, pct(log.end - from), pct(log.end - log.min_phys)};
   const double deletable_pct = forcibly == OptionalFlag::kUnset ? pct(kept_from - log.min_phys) : 0;
 
-  const Sample now{steady_ms(clock_), log.end - from};
-  const Sample least = add_sample(now);
+  const Sample now{steady_ms(clock_), log.end - from, log.end};
+  add_sample(now);
   const double kept_pct = disk.disk_pct_x100 / 100.0 - deletable_pct;
   const double room_pct = std::max(config_.disk_full_pct - kept_pct, 0.0);
-  const double grown_pct = pct(now.held_bytes - least.held_bytes);
-  const bool grows = grown_pct > kGrowthShare * room_pct;
+  const auto since = std::ranges::find_if(samples_, [&](const Sample& then) {
+    const std::uint64_t grown = now.held_bytes - then.held_bytes;
+    return pct(grown) > kGrowthShare * room_pct &&
+           then.log_end + grown * kTrafficPerGrowth >= log.end;
+  });
+  const bool grows = since != samples_.end();
   if (grows) {
     seen_.full_in_ms =
-        static_cast<std::int64_t>(static_cast<double>(now.ms - least.ms) * room_pct / grown_pct);
+        static_cast<std::int64_t>(static_cast<double>(now.ms - since->ms) * room_pct /
+                                  pct(now.held_bytes - since->held_bytes));
   }
   const bool is_large = kept_pct > config_.disk_clean_pct && seen_.held_pct >= kHeldMinPct;
   const bool threatens =

@@ -38,6 +38,7 @@ class DiskOutlook {
   struct Sample {
     std::int64_t ms = 0;  ///< by the steady clock
     std::uint64_t held_bytes = 0;
+    std::uint64_t log_end = 0;
   };
   /// In percent of the disk, but for the hold and the time.
   struct Seen {
@@ -47,8 +48,7 @@ class DiskOutlook {
     std::optional<std::int64_t> full_in_ms{};
   };
 
-  /// Returns the sample of the last hour at which least was held.
-  Sample add_sample(Sample now) TENON_REQUIRES(mutex_);
+  void add_sample(Sample now) TENON_REQUIRES(mutex_);
   std::int64_t used_pct() const;
   Finding hold_finding(bool is_full) const TENON_REQUIRES(mutex_);
 
@@ -56,7 +56,7 @@ class DiskOutlook {
   const Log& log_;
   const Clock& clock_;
   mutable Mutex mutex_;
-  std::deque<Sample> samples_ TENON_GUARDED_BY(mutex_){};  ///< held_bytes ascend
+  std::deque<Sample> samples_ TENON_GUARDED_BY(mutex_){};  ///< of the last hour; held_bytes ascend
   Seen seen_ TENON_GUARDED_BY(mutex_){};
   /// It does not count a hold that may yet be moved out of the way.
   double deletable_pct_ TENON_GUARDED_BY(mutex_) = 0;

@@ -16,10 +16,6 @@ bool has_dead_letters(std::string_view topic) {
   return topic.starts_with(proto::kDlqPrefix) || topic == proto::kUndeliverableTopic;
 }
 
-bool is_look(std::string_view group) {
-  return group.starts_with("tenon_cli_") || group == "TOOLS_CONSUMER";
-}
-
 /// The topic that a lite topic's LMQ, "%LMQ%$parent$name", is a part of.
 std::string_view parent_of_lite(std::string_view lmq) {
   lmq.remove_prefix(kLightPrefix.size() + 1);
@@ -40,6 +36,16 @@ std::set<std::string> Readers::consumable_topics() const {
   return names;
 }
 
+Offsets::QueueOffsets Readers::needed_from(std::string_view group, std::string_view topic) const {
+  Offsets::QueueOffsets queues = offsets.queues_of(group, topic);
+  for (const auto& [id, from] : offsets.notes(Note::kUnmatchedFrom, {group, topic})) {
+    if (const auto found = queues.find(id); found != queues.end() && found->second == from) {
+      found->second = std::max(from, offsets.note(Note::kUnmatchedTo, {group, topic, id}));
+    }
+  }
+  return queues;
+}
+
 std::vector<Reader> Readers::of(std::string_view topic) const {
   std::vector<Reader> readers;
   const std::string nameless_lite = std::string(kLightPrefix) + '$' + std::string(topic) + '$';
@@ -50,7 +56,7 @@ std::vector<Reader> Readers::of(std::string_view topic) const {
     // Trap: a group that reads lite topics has an offset in their parent that never moves.
     const bool reads_lite = !offsets.queues_of(group, nameless_lite).empty();
     if (!broadcasts && !reads_lite && !proto::is_system_group(group)) {
-      readers.push_back({group, offsets.queues_of(group, topic)});
+      readers.push_back({group, needed_from(group, topic)});
     }
   }
   const std::string owner(proto::group_of_failed(topic));
@@ -69,6 +75,16 @@ bool Readers::was_subscribed(std::string_view topic) const {
          offsets.note(Note::kSubscribed, {.topic = topic}) > 0;
 }
 
+std::int64_t Readers::benchmarked_until(std::string_view topic, std::int32_t queue_id) const {
+  std::int64_t until = 0;
+  for (const std::string& group : offsets.groups_of(topic)) {
+    if (group.starts_with("tenon_bench_")) {
+      until = std::max(until, offsets.query(group, topic, queue_id));
+    }
+  }
+  return until;
+}
+
 void Readers::note_subscribed_topics() const {
   for (const std::string& name : offsets.topics()) {
     const std::string_view topic = is_lite_lmq(name) ? parent_of_lite(name) : name;
@@ -81,7 +97,8 @@ void Readers::note_subscribed_topics() const {
 }
 
 void note_subscription(Offsets& offsets, std::string_view group, std::string_view topic) {
-  if (!is_look(group) && !proto::holds_failed_messages(topic) && offsets.has_room_for_notes()) {
+  if (!proto::is_system_group(group) && !proto::holds_failed_messages(topic) &&
+      offsets.has_room_for_notes()) {
     offsets.set_note(Note::kSubscribed, {.topic = topic}, 1, Offsets::Keep::kLikeCommit);
   }
 }

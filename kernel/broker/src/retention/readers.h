@@ -29,12 +29,16 @@ struct Readers {
 
   /// Leaves out the system topics. The features hold what they need of their own.
   std::set<std::string> consumable_topics() const;
+  /// Returns a group's committed offsets, each moved past what its filter is known to have passed over.
+  Offsets::QueueOffsets needed_from(std::string_view group, std::string_view topic) const;
   /// Leaves out the groups of brokers and tools, and those that broadcast.
   std::vector<Reader> of(std::string_view topic) const;
 
-  /// Whether a consumer has ever subscribed the topic. A look with the tool does not count.
+  /// Whether a consumer has ever subscribed the topic. The tool does not count.
   bool was_subscribed(std::string_view topic) const;
-  /// Remembers that for each topic with offsets, since they can be deleted. Only on a master.
+  /// Where nobody has, what a benchmark has read is consumed all the same.
+  std::int64_t benchmarked_until(std::string_view topic, std::int32_t queue_id) const;
+  /// Remembers the subscription of each topic with offsets, since they can be deleted. Only on a master.
   void note_subscribed_topics() const;
 };
 

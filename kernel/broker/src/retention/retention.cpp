@@ -87,6 +87,7 @@ struct Retention::Round {
 Retention::Retention(const BrokerConfig& config,
                      const Log& log,
                      const Readers& readers,
+                     const PullEngine& pulls,
                      const Clock& clock)
     : config_(config.retention),
       log_(log),
@@ -94,7 +95,7 @@ Retention::Retention(const BrokerConfig& config,
       hours_(parse_hours(config_.delete_when).value()),
       losses_(log, readers, clock),
       outlook_(config_, log, clock),
-      backlogs_(config, log, readers, clock),
+      backlogs_(config, log, readers, pulls, clock),
       consent_(config_, log, clock) {}
 
 bool Retention::set_hours(std::string_view text) {
@@ -308,11 +309,15 @@ void Retention::clean(Round& round) {
     ask_for_relief(round, backlogs, wanted);
   }
   std::uint64_t unconsumed = TENON_NO_LIMIT;
+  std::uint64_t beyond_age = waiting.phys;
   for (const Backlog& backlog : backlogs) {
     unconsumed = std::min(unconsumed, backlog.hold.phys);
+    if (config_.keep_unconsumed && backlog.hold.kind != LogHold::Kind::kUnsubscribed) {
+      beyond_age = std::min(beyond_age, backlog.hold.phys);
+    }
   }
+  held_from_ = beyond_age;
   unconsumed = std::max(unconsumed, is_replica ? round.consent.master_min : 0);
-  held_from_ = std::min(waiting.phys, config_.keep_unconsumed ? unconsumed : TENON_NO_LIMIT);
   waiting.phys = std::min({waiting.phys, bounds.dispatched, bounds.visible_limit});
   delete_below(round, std::min(unconsumed, waiting.phys), waiting);
   losses_.count_all();

@@ -45,7 +45,11 @@ struct FeatureHolds {
 class Retention {
  public:
   /// `config` passed validate(); its Live values are read at each round.
-  Retention(const BrokerConfig& config, const Log& log, const Readers& readers, const Clock& clock);
+  Retention(const BrokerConfig& config,
+            const Log& log,
+            const Readers& readers,
+            const PullEngine& pulls,
+            const Clock& clock);
 
   /// Lets the recovered storage find out whether its disk is full, before any producer comes.
   void start();

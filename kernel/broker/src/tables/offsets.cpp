@@ -67,25 +67,11 @@ std::string queues_json(const Offsets::QueueOffsets& queues, bool pretty) {
 }  // namespace
 
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
-  static constexpr std::array<std::string_view, 19> kNames{"#since ",
-                                                           "#cuts ",
-                                                           "#ends ",
-                                                           "#listed ",
-                                                           "#older ",
-                                                           "#younger ",
-                                                           "#life ",
-                                                           "#deleted ",
-                                                           "#reset ",
-                                                           "#pending ",
-                                                           "#running ",
-                                                           "#seen ",
-                                                           "#misread ",
-                                                           "#obeyed ",
-                                                           "#subscribed ",
-                                                           "#counting ",
-                                                           "#counted ",
-                                                           "#lost ",
-                                                           "#lostAt "};
+  static constexpr std::array<std::string_view, 21> kNames{
+      "#since ",   "#cuts ",    "#ends ",       "#listed ",        "#older ",       "#younger ",
+      "#life ",    "#deleted ", "#reset ",      "#pending ",       "#running ",     "#seen ",
+      "#misread ", "#obeyed ",  "#subscribed ", "#unmatchedFrom ", "#unmatchedTo ", "#counting ",
+      "#counted ", "#lost ",    "#lostAt "};
   thread_local std::string key;
   key.assign(kNames.at(static_cast<std::size_t>(kind))).append(topic).append(1, ' ').append(group);
   std::ranges::replace(key, '@', '!');
@@ -199,8 +185,14 @@ void Offsets::erase_locked(std::string_view key) {
 void Offsets::erase_with_notes_locked(std::string_view key) {
   erase_locked(key);
   const auto [topic, group] = split_offset_key(key);
-  for (const Note kind :
-       {Note::kReset, Note::kPending, Note::kRunning, Note::kCounted, Note::kLost, Note::kLostAt}) {
+  for (const Note kind : {Note::kReset,
+                          Note::kPending,
+                          Note::kRunning,
+                          Note::kUnmatchedFrom,
+                          Note::kUnmatchedTo,
+                          Note::kCounted,
+                          Note::kLost,
+                          Note::kLostAt}) {
     erase_locked(note_key(kind, group, topic));
   }
 }

@@ -49,7 +49,9 @@ enum class Note : std::uint8_t {
   kMisread,       ///< of a queue: 1 while its groups have yet to go back to its start
   kAppliedDeletions,  ///< of the store: how many deletion records the table reflects (role/deletions.h)
   kSubscribed,        ///< of a topic: 1 once a consumer has subscribed it
-  kCounting,          ///< of the store: 1 once its losses are counted (retention/losses.h)
+  kUnmatchedFrom,  ///< while this is the offset, the group needs nothing in front of the next note
+  kUnmatchedTo,    ///< see retention/unmatched.h
+  kCounting,       ///< of the store: 1 once its losses are counted (retention/losses.h)
   kCounted,  ///< the group has lost the messages in front of this offset, and not consumed since
   kLost,     ///< of a group and a topic: how many messages were deleted unconsumed
   kLostAt    ///< the time of the last of them

@@ -71,7 +71,7 @@ struct Rig {
   CheckPolicy check_policy{};
   NameServers name_servers{config};
   const std::atomic<bool> has_address{true};
-  Retention retention{config, *log, {topics, groups, offsets, consumers}, clock};
+  Retention retention{config, *log, {topics, groups, offsets, consumers}, pulls, clock};
   Features features{{config,
                      clock,
                      has_address,
