@@ -35,6 +35,7 @@ io_threads = 1
 fast_failure = false
 [retention]
 file_reserved_hours = 0
+keep_unconsumed = false
 waiting_reserved_hours = 0
 delete_when = ""
 round_ms = 100

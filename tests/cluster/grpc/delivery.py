@@ -8,6 +8,7 @@ import zlib
 
 from tests.harness import HANG, Broker, NameServer, case, done, merged, remoting, wait_for
 from tests.harness import grpc_wire as wire
+from tests.harness.findings import wait_found
 from tests.harness.grpc_site import (
     ATTEMPT,
     HALF,
@@ -209,7 +210,7 @@ def forfeited_lease(ctx):
 @case("delivery/added-broker-group")
 def added_broker_group(ctx):
     """Consumer groups that are away begin at its oldest message, though the first has expired, and what they miss is
-    logged. A new one does not."""
+    counted. A new one does not."""
     namesrv, a, b = two_groups(ctx, merged(EXPIRING, {"retention": {"waiting_reserved_hours": 0}}))
     c, name = connect(ctx, a), create(namesrv, [a], "T", queues=1)
     assert c.receive(name, "pops") == []
@@ -232,11 +233,13 @@ def added_broker_group(ctx):
     expire_all_but_the_last_segment(b)
     wait_for("they have offsets", lambda: offset("pops") == offset("pulls") == "0")
     assert offset("unrelated") is None
-    assert [int(m(4)) for m in c.receive_all(name, "pops", 10, broker="broker-b")] == list(range(1, 11))
+    received = c.receive_all(name, "pops", 10, broker="broker-b")
+    assert [int(m(4)) for m in received] == list(range(1, 11))
+    expect(c.ack("pops", *received))
     assert c.receive_all(name, "new", 1, broker="broker-b")[0](4) == b"10"
     fill()
     expire_all_but_the_last_segment(b)
-    b.wait_logged('overtaken a consumer group group="pulls" topic=T missed=11')
+    wait_found(b, "unconsumed_deleted", "11 messages of topic T", "group pulls")
 
 
 @case("delivery/fifo-queue")

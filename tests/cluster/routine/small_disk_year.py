@@ -11,7 +11,7 @@ from tests.harness.pair import SERVICE_NOT_AVAILABLE, log_min, succeeds
 from tests.harness.small_disk import SmallSite, on_each_kind, store_bytes
 from tests.harness.workload import Lacks, eventually
 
-CONFIG = {"retention": {"round_ms": 20}, "clients": {"channel_expired_ms": 2000}}
+CONFIG = {"clients": {"channel_expired_ms": 2000}}
 TOPICS = ("Orders", "Invoices", "Prices", "Weekend")
 STEP = 8  # messages to each of three topics, which are a fortieth of the disk
 FORTY_DAYS = 40 * 86_400 - 60  # seconds
@@ -38,7 +38,10 @@ class SmallDiskYear:
         """The steady load. It waits for each round, which a load that takes hours to fill a disk never outruns."""
         for _ in range(int(count * self.site.size / (3 * STEP * BODY_BYTES))):
             self.step()
-            eventually("room", self._expect_room, every=0.005)
+            self.wait_for_room()
+
+    def wait_for_room(self):
+        eventually("room", self._expect_room, every=0.03)
 
     def _expect_room(self):
         for node in self.site.nodes:
@@ -98,8 +101,10 @@ class SmallDiskYear:
         """That is the price. The finding comes while most of the disk can still be freed, and nothing is lost."""
         master, stuck = self.site.master(), self.readers[0]
         Member(self.ctx, self.site, stuck.group, [stuck.topic])
-        first, waiting = stuck.committed(), self.site.size // BODY_BYTES // 5
-        produce(self.site, "Orders", waiting)
+        first, waiting = stuck.committed(), 0
+        while waiting * BODY_BYTES < self.site.size / 5:
+            waiting += len(produce(self.site, "Orders", 3 * STEP))
+            self.wait_for_room()
         wait_found(master, "log_held", "consumer group shipping has not consumed topic Orders", "is full in")
         with master.client() as c:
             while (response := c.send("Orders", b"x" * BODY_BYTES, 0)).code == 0:
@@ -119,9 +124,9 @@ def small_disk(ctx, kind):
     year.look_and_broadcast()
     year.long_weekend()
     year.leave_dead_letter_and_timer()
-    year.pass_disks(sized(1.5, full=10))
+    year.pass_disks(sized(1, full=10))
     year.change_master()
-    year.pass_disks(sized(1.5, full=10))
+    year.pass_disks(sized(1, full=10))
     year.expect_dead_letter_and_timer()
     year.expect_no_alarm()
     year.get_stuck()

@@ -15,10 +15,13 @@ ALLOWED = [  # file, names, reason
     ("topics.cpp topics.h", "SCHEDULE_TOPIC_XXXX", "store format: it is in every topics.json"),
     ("send_header.cpp", "DELAY", "store format: a dead letter has DELAY=-1"),
     (
-        "offset_check.cpp retention.cpp",
+        "offset_check.cpp",
         "RMQ_SYS_TRANS_",
         "store format: consumerOffset.json has their positions, which are no consumer's",
     ),
+    ("readers.cpp losses.cpp offsets.cpp", "tenon_cli_dlq", "pending dead letters stay, whichever features run"),
+    ("readers.cpp", "tenon_bench_", "what a benchmark has read is consumed"),
+    ("reserve.cpp", "SCHEDULE_TOPIC_XXXX", "a full disk takes retries, which wait there, and no other delayed send"),
     (
         "topics.cpp",
         "rmq_sys_wheel_timer RMQ_SYS_TRANS_HALF_TOPIC RMQ_SYS_TRANS_OP_HALF_TOPIC TRANS_CHECK_MAX_TIME_TOPIC",

@@ -51,7 +51,13 @@ void compare_settings(const SharedSettings& own, const Member& member, std::vect
                    "finish the upgrade or the migration",
                    kDifferenceGrace});
   }
-  for (const auto& [name, value] : own.values()) {
+  const auto values = own.values();
+  const auto release = theirs.find("release");
+  const bool is_other_release = release != theirs.end() && release->second != values.at("release");
+  for (const auto& [name, value] : values) {
+    if (is_other_release && value.empty()) {
+      continue;  // that release may state a default where this one has none
+    }
     if (name == "send.sync_flush") {
       continue;  // "flush" is its effect
     }

@@ -31,10 +31,7 @@ class SharedKeys final : public KeyVisitor {
 
   void key(std::string_view name, config::ValueRef value, const config::KeyInfo& info) override {
     const auto add = [&]<class T>(const T* member) {
-      if constexpr (std::is_same_v<T, config::OptionalFlag>) {
-        // Under its plain name, an earlier release states a default that nobody has written.
-        out_[fmt::format("written {}.{}", table_, name)] = fmt::to_string(*member);
-      } else if constexpr (!std::is_same_v<T, std::filesystem::path>) {
+      if constexpr (!std::is_same_v<T, std::filesystem::path>) {
         out_[fmt::format("{}.{}", table_, name)] = fmt::format("{}", *member);
       }
     };

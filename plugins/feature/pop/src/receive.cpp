@@ -340,7 +340,9 @@ class BatchCollector {
     Delivery delivery = known != nullptr ? *known : Delivery{};
     delivery.due_ms = core_.now_ms + kRetryUnreadableMs;
     ledger_.hold(window, offset, delivery);
-    if (why != TENON_DENIED && core_.may_log(core_.unreadable_quiet_ms)) {
+    // A failure that the storage explains, such as a stop, is no damage, and the response names it.
+    const bool is_explained = why == TENON_IO && failure;
+    if (why != TENON_DENIED && !is_explained && core_.may_log(core_.unreadable_quiet_ms)) {
       log_error("broker",
                 "a message cannot be {} and stays unsettled group={} topic={} queue={} offset={}",
                 why == TENON_FULL ? "stored as a dead letter" : "read for a pop",

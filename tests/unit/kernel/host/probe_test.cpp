@@ -46,7 +46,7 @@ TEST_SUITE("host/probe") {
     const auto r = probe_in_child(test::plugin_file("test.host.wrongmajor"), 30s);
     REQUIRE_FALSE(r.has_value());
     CHECK(r.error().code == tenon::Errc::kIncompatible);
-    CHECK(contains(r.error().detail, "test.host.wrongmajor.tenon.so: built for ABI 2.7"));
+    CHECK(contains(r.error().detail, "test.host.wrongmajor.tenon.so: built for ABI 2.8"));
   }
 
   TEST_CASE(

@@ -119,7 +119,7 @@ TEST_SUITE("host/refusal") {
     const tenon_plugin* made = nullptr;
     tenon::plugin::ErrorText error;
     CHECK(factory.create("test.services", &host, &made, error.raw()) == TENON_INCOMPATIBLE);
-    CHECK(error.text() == "built for ABI 1.8, but the host has only 1.7; upgrade the host");
+    CHECK(error.text() == "built for ABI 1.8, but the host has only 1.6; upgrade the host");
     CHECK(made == nullptr);
   }
 

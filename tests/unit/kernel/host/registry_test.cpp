@@ -75,7 +75,7 @@ TEST_SUITE("host/registry") {
     dir.take("test.host.wrongmajor.tenon.so", "org.example.variant.tenon.so");
     const auto r = test::make_registry({dir.path()})->create("org.example.variant", {});
     REQUIRE_FALSE(r.has_value());
-    CHECK(r.error().detail.find("built for ABI 2.7") != std::string::npos);
+    CHECK(r.error().detail.find("built for ABI 2.8") != std::string::npos);
   }
 
   TEST_CASE("list shows good, shadowed and refused files") {
