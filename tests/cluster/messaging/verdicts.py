@@ -342,7 +342,7 @@ def console(ctx):
     b.click(".diagnosis button")
     b.wait_text(".preview", "跳过队列 1 的位点 10")
     b.open(site.web.url + "#/groups?group=Audit")
-    b.wait_text(".diagnosis", "离线", "15", "过期")
+    b.wait_text(".diagnosis", "离线", "15", "可能被删除")
     b.screenshot("offline-zh")
     assert not b.errors()
 
