@@ -24,16 +24,19 @@ std::vector<Backlogs::Queue> Backlogs::queues_of(const std::string& topic) const
 void Backlogs::review(std::int64_t expired_ms) {
   expired_ms_ = expired_ms;
   queues_.clear();
-  if (!log_.is_replica()) {
-    readers_.note_subscribed_topics();
-  }
   Presences before = std::exchange(presences_, {});
   if (std::exchange(was_replica_, log_.is_replica()) != log_.is_replica()) {
     before.clear();  // a new master has yet to hear of the members
   }
   for (const std::string& topic : readers_.consumable_topics()) {
     std::vector<Queue> queues = queues_of(topic);
-    const std::vector<Reader> readers = queues.empty() ? std::vector<Reader>() : readers_.of(topic);
+    if (queues.empty()) {
+      continue;
+    }
+    if (!log_.is_replica()) {
+      readers_.note_subscribers(topic);
+    }
+    const std::vector<Reader> readers = readers_.of(topic);
     for (const Reader& reader : readers) {
       claim(reader, queues, before);
     }

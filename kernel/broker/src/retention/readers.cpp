@@ -16,12 +16,6 @@ bool has_dead_letters(std::string_view topic) {
   return topic.starts_with(proto::kDlqPrefix) || topic == proto::kUndeliverableTopic;
 }
 
-/// The topic that a lite topic's LMQ, "%LMQ%$parent$name", is a part of.
-std::string_view parent_of_lite(std::string_view lmq) {
-  lmq.remove_prefix(kLightPrefix.size() + 1);
-  return lmq.substr(0, lmq.find('$'));
-}
-
 }  // namespace
 
 std::set<std::string> Readers::consumable_topics() const {
@@ -85,13 +79,10 @@ std::int64_t Readers::benchmarked_until(std::string_view topic, std::int32_t que
   return until;
 }
 
-void Readers::note_subscribed_topics() const {
-  for (const std::string& name : offsets.topics()) {
-    const std::string_view topic = is_lite_lmq(name) ? parent_of_lite(name) : name;
-    if (!was_subscribed(topic) && !topics.is_system(topic) && topics.find(topic) != nullptr) {
-      for (const std::string& group : offsets.groups_of(name)) {
-        note_subscription(offsets, group, topic);
-      }
+void Readers::note_subscribers(std::string_view topic) const {
+  if (!was_subscribed(topic)) {
+    for (const std::string& group : offsets.groups_of(topic)) {
+      note_subscription(offsets, group, topic);
     }
   }
 }

@@ -38,8 +38,8 @@ struct Readers {
   bool was_subscribed(std::string_view topic) const;
   /// Where nobody has, what a benchmark has read is consumed all the same.
   std::int64_t benchmarked_until(std::string_view topic, std::int32_t queue_id) const;
-  /// Remembers the subscription of each topic with offsets, since they can be deleted. Only on a master.
-  void note_subscribed_topics() const;
+  /// Remembers that a group has offsets in the topic, since they can be deleted. Only on a master.
+  void note_subscribers(std::string_view topic) const;
 };
 
 /// The same for one subscription, as of a broadcasting consumer, which commits no offset.
