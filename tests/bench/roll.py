@@ -14,7 +14,7 @@ from tests.bench import flush
 from tests.harness import alarms, cluster, remoting
 
 ROLLS, BAR_MS = 20, 5
-DELETE_AT_ONCE = f'[retention]\nfile_reserved_hours = 0\ndelete_when = "{";".join(map(str, range(24)))}"\ndelete_files_max = 1000\nround_ms = 2000\n'
+DELETE_AT_ONCE = f'[retention]\nfile_reserved_hours = 0\nkeep_unconsumed = false\ndelete_when = "{";".join(map(str, range(24)))}"\ndelete_files_max = 1000\nround_ms = 2000\n'
 
 
 def stolen_ms():

@@ -114,6 +114,9 @@ def failing_consumers(ctx, kind):
         ]
     assert codes[0] == 0 and codes[-1] != 0, codes
     assert site.used_pct(master) < 99
+    if kind != "pair":
+        failing = Consumer(master, "pops", "Orders")
+        done(failing.by_handle(remoting.DEAD_LETTER, failing.take(1)[0]))  # it is at the head of the log
     if kind != "pair":  # whose replica has stopped copying, and so confirms no entry of the journal
         wait_routed(site, "%DLQ%pulls")
         run(site, "dlq", "discard", "pulls", "--all", "--yes")

@@ -36,7 +36,7 @@ def bounds(c, topic):
 @case("retention", needs=("java", "java-4.9.8"))
 def retention(ctx):
     """An operator deletes expired files: queues and index follow, an old consumer is corrected, Java opens the folder."""
-    cluster = ctx.keep(clusters.Tenon(ctx.temp("tenon"), config='[retention]\nfile_reserved_hours = 0\ndelete_when = ""\nround_ms = 100\nclean_forcibly = false\ndisk_clean_pct = 100\ndisk_full_pct = 100\n' + SIZES).start())
+    cluster = ctx.keep(clusters.Tenon(ctx.temp("tenon"), config='[retention]\nfile_reserved_hours = 0\nkeep_unconsumed = false\ndelete_when = ""\nround_ms = 100\nclean_forcibly = false\ndisk_clean_pct = 100\ndisk_full_pct = 100\n' + SIZES).start())
     topic, group = unique("Retention_"), unique("RetentionGroup_")
     create_topic(cluster, topic, QUEUES)
     with remoting.Client(cluster.broker) as c:

@@ -23,6 +23,7 @@ multi_dispatch = true
 message_max_bytes = "32KiB"
 [retention]
 file_reserved_hours = 0
+keep_unconsumed = false
 delete_when = ""
 round_ms = 100
 clean_forcibly = false

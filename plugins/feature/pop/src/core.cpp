@@ -1,5 +1,7 @@
 #include "core.h"
 
+#include "journal_log.h"
+
 #include "tenon/base/check.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
@@ -178,7 +180,9 @@ tenon_status Core::move_to_dead_letters(Window& window, const Stored& record) {
     if (catalog.topic(topic) == nullptr && !broker.durable_topic(topic)) {
       return TENON_IO;
     }
-    status = feature::put_message(broker.log(), copy).status;
+    // The position lets a full disk take the letters that free its head. No deletion ends the journal.
+    const feature::Origin origin{static_cast<std::uint64_t>(original.phys_offset), {kJournalTopic}};
+    status = feature::put_message(broker.log(), copy, 0, origin).status;
   }
   if (feature::is_permanent_failure(status)) {
     status = feature::set_aside(
