@@ -132,8 +132,10 @@ def full_disk(year):
     year.persist("the full disk is found", lambda: expect("disk_full" in findings(member), findings(member)))
     year.let_pass(year.rng.uniform(0, 2))
     if others := [other for other in year.site.members if other is not member]:
-        begin = log_min(member)
-        assert begin <= max(map(log_min, others)), f"{member.address} alone has deleted the log up to {begin}"
+        with year.ageing.paused():  # messages expire on a full disk too, and the others may be a round behind
+            begin = log_min(member)
+            alone = f"{member.address} alone has deleted the log up to {begin}"
+            year.persist("the others delete as much", lambda: expect(begin <= max(map(log_min, others)), alone))
     member.switch("disk-full", False)
 
 
