@@ -3,6 +3,7 @@ tenon_library(feature_transaction LAYER 5
   SOURCES
     src/check_back.cpp
     src/half.cpp
+    src/overdue.cpp
     src/rocksdb_halves.cpp
     src/txn_carry.cpp
     src/txn_decide.cpp

@@ -42,7 +42,10 @@ std::string options_example(host::PluginRegistry& registry,
   }
   std::string options = fmt::format("[{}.options]\n", slot);
   for (const auto& key : info.value().keys) {
-    options += fmt::format("{} = {}  # {}\n", key.name, toml_value(key.default_text), key.doc);
+    options +=
+        key.default_text.empty() && key.type != "string"
+            ? fmt::format("# {} ({}): {}\n", key.name, key.type, key.doc)
+            : fmt::format("{} = {}  # {}\n", key.name, toml_value(key.default_text), key.doc);
   }
   options.pop_back();
   return options;

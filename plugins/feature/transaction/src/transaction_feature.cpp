@@ -5,6 +5,7 @@
 
 #include "tenon/feature/put.h"
 #include "tenon/plugin.hpp"
+#include "tenon/plugin/findings.hpp"
 #include "tenon/proto/properties.h"
 
 #include <cstdint>
@@ -23,7 +24,7 @@ class TransactionFeature {
                                         .doc = "transactional messages and their check-backs",
                                         .flags = TENON_PLUGIN_STARTS_THREADS};
   static constexpr std::uint32_t kFeatureCaps = TENON_FEATURE_ROUTES;
-  using Interfaces = plugin::Offers<plugin::Feature>;
+  using Interfaces = plugin::Offers<plugin::Feature, plugin::Findings>;
 
   explicit TransactionFeature(plugin::Host& host)
       : host_(host) {}
@@ -87,6 +88,12 @@ class TransactionFeature {
 
   void holds(const tenon_queue_sink* out) { service_->holds(*out); }
   void relieve(const tenon_relief* relief) { service_->relieve(*relief); }
+
+  void list_findings(const plugin::FindingSink& out) const {
+    if (service_) {
+      service_->list_findings(out);
+    }
+  }
 
   void metrics(const tenon_metric_sink* out) {
     put_metric(*out,

@@ -47,6 +47,7 @@ void TxnService::check_round() {
     at = slice.first + static_cast<std::int64_t>(slice.n);
   }
   again_soon_ = round.again_soon;
+  publish(std::move(round.overdue));
   if (round.asked + round.given_up > 0) {
     log_debug("broker",
               "undecided transactions checked asked={} left={} given_up={} took_ms={}",
@@ -55,6 +56,16 @@ void TxnService::check_round() {
               round.given_up,
               clock_.wall_ms() - round.start_ms);
   }
+}
+
+void TxnService::publish(OverdueTransactions overdue) {
+  const std::scoped_lock lock(overdue_mutex_);
+  overdue_ = std::move(overdue);
+}
+
+void TxnService::list_findings(const plugin::FindingSink& out) const {
+  const std::scoped_lock lock(overdue_mutex_);
+  overdue_.list_findings(out);
 }
 
 void TxnService::forget_deleted() {
@@ -208,6 +219,11 @@ void TxnService::judge(Round& round, Candidate& c, std::uint32_t verdict, const 
     }
     verdict = TENON_TXN_CHECK;
   }
+  if (verdict != TENON_TXN_CHECK && verdict != TENON_TXN_LATER && verdict != TENON_TXN_SKIP) {
+    round.stop = true;
+    return;
+  }
+  round.overdue.note(c.half, half, round.start_ms);
   if (verdict == TENON_TXN_CHECK) {
     bool busy = false;
     c.producer = check_back_.next(c.half, busy);
@@ -217,9 +233,6 @@ void TxnService::judge(Round& round, Candidate& c, std::uint32_t verdict, const 
       return;
     }
     // Nobody to ask: not charged.
-  } else if (verdict != TENON_TXN_LATER && verdict != TENON_TXN_SKIP) {
-    round.stop = true;
-    return;
   }
   ++round.kept;
   if (round.end - c.offset > round.stretch ||

@@ -64,6 +64,7 @@ void TxnService::stop() {
   if (thread_.joinable()) {
     thread_.join();
   }
+  publish({});
   {
     const std::scoped_lock lock(mutex_);
     if (!std::exchange(loaded_, false)) {

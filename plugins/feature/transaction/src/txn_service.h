@@ -7,6 +7,7 @@
 
 #include "check_back.h"
 #include "half.h"
+#include "overdue.h"
 #include "txn_table.h"
 
 #include "tenon/base/clock.h"
@@ -92,7 +93,8 @@ class TxnService {
     std::uint64_t late_commits = 0;
     std::uint64_t given_up = 0;
   };
-  Counts counts();  ///< Thread: any that may block
+  Counts counts();                                           ///< Thread: any that may block
+  void list_findings(const plugin::FindingSink& out) const;  ///< of the last round. Thread: any
 
  private:
   // txn_service.cpp
@@ -154,6 +156,7 @@ class TxnService {
     bool again_soon = false;
     std::uint64_t asked = 0, kept = 0, given_up = 0;
     std::unordered_map<std::string, bool> online{};  ///< by producer group
+    OverdueTransactions overdue{};
   };
   void check_round();  ///< one look at every undecided transaction
   void check_slice(Round& round, const QueueSlice& slice, Records& records);
@@ -166,6 +169,7 @@ class TxnService {
   void pass_over(std::int64_t offset, const std::optional<proto::MessageView>& record);
   void requeue(Round& round, std::vector<Candidate>& list);
   void forget_deleted();
+  void publish(OverdueTransactions overdue);
   // txn_carry.cpp
   void carry();
   void carry_slice(Round& round, const QueueSlice& slice, std::uint64_t limit);
@@ -199,6 +203,9 @@ class TxnService {
   CarryPlanner planner_{};
   std::atomic<std::uint64_t> carry_below_{0};  ///< of a relief that the thread has not seen
   std::atomic<std::uint64_t> damage_limit_{0};
+
+  mutable std::mutex overdue_mutex_;
+  OverdueTransactions overdue_{};
 
   std::mutex wait_mutex_;
   std::condition_variable wake_;

@@ -246,37 +246,56 @@ void write_waiting(proto::JsonWriter& out, const WaitingMessage& waiting) {
   out.member("due_ms", waiting.due_ms).member("recallable", waiting.recallable);
 }
 
-Result<Plan> plan_late_commit(Cluster& cluster, const std::string& key, const std::string& topic) {
+namespace {
+
+/// @param outcome  the sys_flag of a commit or a rollback
+Result<Plan> plan_outcome(Cluster& cluster,
+                          const std::string& key,
+                          const std::string& topic,
+                          std::int32_t outcome) {
+  const bool commit = outcome == proto::sys_flag::kTransactionCommit;
   TENON_TRY(const Trace trace, trace_all(cluster, key, topic));
-  Plan plan{.action = "commit", .object = key, .warnings = trace.warnings};
+  Plan plan{.action = commit ? "commit" : "rollback", .object = key, .warnings = trace.warnings};
   for (const Timeline& found : trace.timelines) {
     const Message& m = found.message;
-    const bool given_up = found.status.state == "given_up";
+    const bool open = found.status.state == "given_up" || found.status.state == "uncommitted";
     std::optional<Message> half;
-    if (given_up && found.half_phys >= 0) {
+    if (open && found.half_phys >= 0) {
       TENON_TRY(half, message_at(cluster, m.broker, found.half_phys, {.max_bytes = 0}));
     }
     if (!half) {
-      plan.warnings.push_back(fmt::format("message {} cannot be committed: {}",
-                                          m.id(),
-                                          given_up
-                                              ? "its half message has expired"
-                                              : "it is not abandoned (" + found.status.text + ")"));
+      plan.warnings.push_back(
+          fmt::format("message {} cannot be {}: {}",
+                      m.id(),
+                      commit ? "committed" : "rolled back",
+                      open ? "its half message has expired"
+                           : "it is not abandoned or pending (" + found.status.text + ")"));
       continue;
     }
-    plan.add(m.broker,
-             fmt::format("commit message {} of {}", m.id(), found.topic),
-             {proto::RequestCode::kEndTransaction,
-              {{"producerGroup", std::string(half->property(proto::prop::kProducerGroup))},
-               {"tranStateTableOffset", std::to_string(half->offset)},
-               {"commitLogOffset", std::to_string(half->phys)},
-               {"commitOrRollback", std::to_string(proto::sys_flag::kTransactionCommit)},
-               {"msgId", std::string(half->id())}}});
+    plan.add(
+        m.broker,
+        fmt::format("{} message {} of {}", commit ? "commit" : "roll back", m.id(), found.topic),
+        {proto::RequestCode::kEndTransaction,
+         {{"producerGroup", std::string(half->property(proto::prop::kProducerGroup))},
+          {"tranStateTableOffset", std::to_string(half->offset)},
+          {"commitLogOffset", std::to_string(half->phys)},
+          {"commitOrRollback", std::to_string(outcome)},
+          {"msgId", std::string(half->id())}}});
   }
   if (plan.steps.empty()) {
     return Error{Errc::kConflict, plan.warnings.back()};
   }
   return plan;
+}
+
+}  // namespace
+
+Result<Plan> plan_late_commit(Cluster& cluster, const std::string& key, const std::string& topic) {
+  return plan_outcome(cluster, key, topic, proto::sys_flag::kTransactionCommit);
+}
+
+Result<Plan> plan_rollback(Cluster& cluster, const std::string& key, const std::string& topic) {
+  return plan_outcome(cluster, key, topic, proto::sys_flag::kTransactionRollback);
 }
 
 Result<Plan> plan_recall(Cluster& cluster, const std::string& key, const std::string& topic) {

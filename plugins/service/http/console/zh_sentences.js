@@ -132,6 +132,14 @@ const PLANS = [
     "the consumer group has no offsets; brokers that do not know it will refuse",
     "该消费组没有位点；没有该消费组的 Broker 将拒绝此操作",
   ],
+  [
+    "due retries are not skipped: {name}, of any topic; to skip them, also reset topic {name} to its end",
+    "已到期的重试消息不会被跳过：各主题共 {0} 条；如需跳过，请将主题 {1} 也重置到末尾",
+  ],
+  [
+    "waiting retries are not skipped: at least {name}, due within {name} s; to skip them, keep the consumers stopped until then, and reset topic {name} to its end",
+    "等待中的重试消息不会被跳过：至少 {0} 条，将在 {1} 秒内到期；如需跳过，请在此之前保持消费者停止，再将主题 {2} 重置到末尾",
+  ],
   ["skip offset {name} of queue {name}", "跳过队列 {1} 的位点 {0}"],
   ["skip offset {name} of queue {name}: message {name}", "跳过队列 {1} 的位点 {0}：消息 {2}"],
   ["skip offset {name} of queue {name}: message {name}, keys {text}", "跳过队列 {1} 的位点 {0}：消息 {2}，Key 为 {3}"],
@@ -411,6 +419,17 @@ const FINDINGS = [
   [
     "wait for the broker to rebuild it, and check the disk; if it lasts without log_damaged, stop the broker and run tenon store repair --apply on its store",
     "请等待 Broker 重建，并检查磁盘；若问题持续且没有 log_damaged，请停止 Broker 并对其存储运行 tenon store repair --apply",
+  ],
+  [
+    "transactions are pending for over 15 minutes, {name} in all; the oldest is {sentence}",
+    "共有 {0} 个事务超过 15 分钟仍未决；最早的是{1}",
+  ],
+  ["message {text} of topic {name}, and producer group {name} {sentence}", "主题 {1} 的消息 {0}，其生产组 {2} {3}"],
+  ["gives no outcome", "没有给出结果"],
+  ["is not connected", "未连接"],
+  [
+    "start or repair a producer of that producer group, or settle them with tenon waiting commit or rollback",
+    "请启动或修复该生产组的生产者，或用 tenon waiting commit 或 rollback 结束这些事务",
   ],
   ["archiving fails: {text}", "归档失败：{0}"],
   ["check the archive's mount, or the bucket and its keys", "请检查归档的挂载点，或存储桶及其密钥"],

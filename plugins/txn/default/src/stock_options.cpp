@@ -8,8 +8,6 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr std::int64_t kIntervalMaxMs = 3'600'000;
-
 struct Word {
   const char* name;
   std::uint32_t choice;
@@ -39,13 +37,18 @@ Options read_options(const plugin::Host& host) {
   Settings& settings = out.settings;
   settings.timeout_ms = duration(config, "timeout", settings.timeout_ms, 0);
   settings.interval_ms = duration(config, "interval", settings.interval_ms, 1'000);
-  settings.reserved_ms = duration(config, "reserved", settings.reserved_ms, 1'000);
-  settings.max_checks = config.get("max_checks", settings.max_checks);
+  if (config.find<milliseconds>("reserved")) {
+    settings.reserved_ms = duration(config, "reserved", 0, 1'000);
+  }
+  settings.max_checks = config.find<std::uint32_t>("max_checks");
   if (settings.interval_ms > kIntervalMaxMs) {
     host.warn("interval counts as 1h, which is the most", {{"where", config.where("interval")}});
     settings.interval_ms = kIntervalMaxMs;
   }
-  const std::string word = config.get("on_exhausted", "topic");
+  const std::string word = config.get("on_exhausted", "");
+  if (word.empty()) {
+    return out;
+  }
   bool known = false;
   for (const Word& w : kChoices) {
     if (word == w.name) {
@@ -55,6 +58,13 @@ Options read_options(const plugin::Host& host) {
   }
   if (!known) {
     config.reject("on_exhausted", "must be topic, rollback, keep, drop or commit");
+  }
+  if (out.choice == TENON_EXHAUSTED_KEEP) {
+    settings.max_checks.reset();
+    settings.reserved_ms.reset();
+  } else if (!settings.max_checks && !settings.reserved_ms) {
+    settings.max_checks = kStockChecks;
+    settings.reserved_ms = kStockReservedMs;
   }
   return out;
 }

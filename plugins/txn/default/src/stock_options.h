@@ -19,16 +19,22 @@ inline constexpr tenon_config_key kIntervalKey =
                 TENON_TYPE_DURATION,
                 "60s",
                 "between two rounds, 1s to 1h; transactionCheckInterval");
-inline constexpr tenon_config_key kMaxChecksKey =
-    plugin::key("max_checks", TENON_TYPE_INT, "15", "questions; transactionCheckMax");
-inline constexpr tenon_config_key kReservedKey = plugin::key(
-    "reserved", TENON_TYPE_DURATION, "72h", "older transactions are abandoned; fileReservedTime");
+inline constexpr tenon_config_key kMaxChecksKey = plugin::key(
+    "max_checks",
+    TENON_TYPE_INT,
+    "",
+    "check-backs after which a transaction is abandoned; unset: no limit; transactionCheckMax");
+inline constexpr tenon_config_key kReservedKey =
+    plugin::key("reserved",
+                TENON_TYPE_DURATION,
+                "",
+                "age at which a transaction is abandoned; unset: no limit; fileReservedTime");
 inline constexpr tenon_config_key kOnExhaustedKey = plugin::key(
     "on_exhausted",
     TENON_TYPE_STRING,
-    "topic",
-    "after the last question: topic (TRANS_CHECK_MAX_TIME_TOPIC), rollback, keep (ask on), "
-    "drop, or commit (needs transaction_commit_exhausted)");
+    "",
+    "at a limit: topic (TRANS_CHECK_MAX_TIME_TOPIC, also if unset), rollback, keep (ask on), drop, "
+    "or commit (needs transaction_commit_exhausted); set alone, it means 15 check-backs or 72h");
 
 struct Options {
   Settings settings{};

@@ -23,7 +23,7 @@ struct TxnDefault {
       .version = TENON_VERSION,
       .name = "stock transaction check",
       .vendor = "Tenon",
-      .doc = "asks producers about pending transactions as RocketMQ does"};
+      .doc = "asks producers about pending transactions until they answer"};
   static constexpr tenon_config_key kKeys[] = {
       reloadable(kTimeoutKey),
       reloadable(kIntervalKey),
@@ -68,8 +68,9 @@ struct TxnDefault {
     const Settings settings = current().settings;
     for (std::size_t i = 0; i < n; ++i) {
       const tenon_half* half = TENON_AT(tenon_half, first, stride, i);
+      const std::uint32_t verdict = tenon::txn_default::decide(settings, *round, *half);
       TENON_AT_MUT(tenon_half_verdict, out, out_stride, i)->action =
-          tenon::txn_default::decide(settings, *round, *half);
+          spaced(verdict, settings, *round, *half);
     }
     return TENON_OK;
   }

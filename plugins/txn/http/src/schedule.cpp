@@ -72,7 +72,8 @@ std::uint32_t Schedule::decide(const tenon_txn_round& round,
     }
   }
   // Early rounds must not use up the check-backs.
-  if (half.checks_sent != pending.checks && !is_due(pending.checked_ms, now_ms)) {
+  if ((half.checks_sent != pending.checks && !is_due(pending.checked_ms, now_ms)) ||
+      txn_default::spaced(verdict, settings_, round, half) == TENON_TXN_LATER) {
     return TENON_TXN_LATER;
   }
   pending.checks = half.checks_sent;

@@ -1,5 +1,5 @@
 // Who is asked about a pending transaction, and when: first its endpoint, then a producer, and each
-// once in an interval.
+// at most once in an interval.
 //
 // A round never waits for the network. It sends the questions, and asks for an early round that
 // collects the answers. Nothing is stored: after a reload or a fail-over the questions are repeated.

@@ -101,7 +101,7 @@ int change_waiting(const Context& context,
 void add_waiting(CLI::App& app, Context& context) {
   const auto o = std::make_shared<WaitingCommand>();
   CLI::App* waiting = app.add_subcommand(
-      "waiting", "List and recall waiting messages, and commit abandoned transactions");
+      "waiting", "List and recall waiting messages, and settle transactions by hand");
   waiting->require_subcommand(1);
   CLI::App* listing = waiting->add_subcommand(
       "list", "Print waiting messages, the soonest first (JSON: one object a line)");
@@ -118,15 +118,20 @@ void add_waiting(CLI::App& app, Context& context) {
   });
   CLI::App* commit = waiting->add_subcommand(
       "commit",
-      "Deliver the messages with a key or id whose transactions the broker has abandoned");
+      "Deliver the messages with a key or id whose transactions are pending or abandoned");
   set_run(*commit, context, o, [](const Context& c, const WaitingCommand& options) {
     return change_waiting(c, options, ops::plan_late_commit, "committed");
   });
-  for (CLI::App* one : {recall, commit}) {
+  CLI::App* rollback = waiting->add_subcommand(
+      "rollback", "End the pending transactions of the messages with a key or id, undelivered");
+  set_run(*rollback, context, o, [](const Context& c, const WaitingCommand& options) {
+    return change_waiting(c, options, ops::plan_rollback, "discarded");
+  });
+  for (CLI::App* one : {recall, commit, rollback}) {
     one->add_option("KEY", o->key, "One of their keys, or either id")->required();
     add_consent(*one, o->consent);
   }
-  for (CLI::App* one : {listing, recall, commit}) {
+  for (CLI::App* one : {listing, recall, commit, rollback}) {
     add_scope(*one, "--topic,-t", o->query.topic, "Only those that were sent to this topic");
     add_scope(*one, "--broker-name", o->broker, "Only on this broker group");
   }

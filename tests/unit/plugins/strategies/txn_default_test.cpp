@@ -41,7 +41,7 @@ tenon_half half_of(std::int64_t age_ms) {
 
 TEST_SUITE("plugins/txn_default") {
   TEST_CASE("the stock decisions, in their order") {
-    const Settings s;
+    const Settings s{.max_checks = 15, .reserved_ms = 259'200'000};
     tenon_half h = half_of(10'000);
     CHECK(decide(s, round_now(), h) == TENON_TXN_CHECK);
     SUBCASE("1: asked often enough, or too old") {
@@ -49,7 +49,7 @@ TEST_SUITE("plugins/txn_default") {
       CHECK(decide(s, round_now(), h) == TENON_TXN_CHECK);
       h.checks_sent = 15;
       CHECK(decide(s, round_now(), h) == TENON_TXN_EXHAUSTED);
-      h = half_of(s.reserved_ms + 1);
+      h = half_of(259'200'001);
       CHECK(decide(s, round_now(), h) == TENON_TXN_EXHAUSTED);
       h.store_ms = kNow;  // before row 2
       CHECK(decide(s, round_now(), h) == TENON_TXN_EXHAUSTED);
@@ -120,8 +120,40 @@ TEST_SUITE("plugins/txn_default") {
     }
   }
 
+  TEST_CASE("only a limit that is written ends the check-backs") {
+    constexpr std::int64_t kYearMs = 365LL * 86'400'000;
+    const auto verdict = [](const char* options, std::uint32_t checks, std::int64_t age_ms) {
+      tenon::test::Loaded<tenon_txn_check> own(
+          tenon_entry_txn_default, "tenon.txn.default", TENON_TXN_CHECK_IID, options);
+      tenon_half h = half_of(age_ms);
+      h.checks_sent = checks;
+      const tenon_txn_round round = round_now();
+      tenon_half_verdict out{};
+      REQUIRE(own->decide(own.self(), &round, &h, sizeof h, 1, &out, sizeof out, nullptr) == 0);
+      return out.action;
+    };
+    CHECK(verdict("", 1000, kYearMs) == TENON_TXN_CHECK);
+    CHECK(verdict("", 15, 900'000) == TENON_TXN_LATER);
+    CHECK(verdict("max_checks = 20", 19, kYearMs) == TENON_TXN_CHECK);
+    CHECK(verdict("max_checks = 20", 19, 900'000) == TENON_TXN_CHECK);
+    CHECK(verdict("max_checks = 20", 20, 900'000) == TENON_TXN_EXHAUSTED);
+    CHECK(verdict("reserved = \"2h\"", 15, 3'600'000) == TENON_TXN_CHECK);
+    CHECK(verdict("reserved = \"2h\"", 0, 7'200'001) == TENON_TXN_EXHAUSTED);
+    CHECK(verdict("on_exhausted = \"rollback\"", 15, 900'000) == TENON_TXN_EXHAUSTED);
+    CHECK(verdict("on_exhausted = \"rollback\"", 0, kYearMs) == TENON_TXN_EXHAUSTED);
+    CHECK(verdict("on_exhausted = \"keep\"\nmax_checks = 1", 15, 900'000) == TENON_TXN_LATER);
+  }
+
+  TEST_CASE("an age that is wrong puts a check-back off for an hour at most") {
+    tenon_half h = half_of(-86'400'000);
+    h.checks_sent = 100;
+    CHECK(tenon::txn_default::spaced(TENON_TXN_CHECK, {}, round_now(), h) == TENON_TXN_LATER);
+    h.store_ms = kNow - 3'600'000;
+    CHECK(tenon::txn_default::spaced(TENON_TXN_CHECK, {}, round_now(), h) == TENON_TXN_CHECK);
+  }
+
   TEST_CASE("visits count only where the configuration says so") {
-    Settings s;
+    Settings s{.max_checks = 15};
     tenon_half h = half_of(10'000);
     h.visits = 15;
     CHECK(decide(s, round_now(), h) == TENON_TXN_CHECK);

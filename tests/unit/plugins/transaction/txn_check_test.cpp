@@ -71,7 +71,7 @@ TEST_SUITE("broker/txn_check") {
 
   // broker §23.49
   TEST_CASE("15 questions, then the topic for given-up transactions; a late commit counts once") {
-    TxnBroker b;
+    TxnBroker b({.check = options({{"max_checks", number_node(15)}})});
     Client c(b.port());
     const SentHalf half =
         send_half(c, b, b.clock().wall_ms(), {.more = property("KEYS", "given up")});
@@ -273,6 +273,20 @@ TEST_SUITE("broker/txn_check") {
     CHECK(max_offset(c, kHalfTopicName, 0) == halves);
     CHECK(max_offset(c, "T", 1) == in_topic);
     CHECK(max_offset(c, "TRANS_CHECK_MAX_TIME_TOPIC", 0) == aside);
+  }
+
+  TEST_CASE("by default the questions go on after the 15th, and the outcome still counts") {
+    TxnBroker b;
+    Client c(b.port());
+    send_half(c, b, b.clock().wall_ms());
+    Question last;
+    for (int i = 1; i <= 20; ++i) {
+      b.clock().advance_ms(i > 15 ? 1'800'000 : 0);
+      last = ask(c, b);
+    }
+    end(c, last.half, kCommitState);
+    CHECK(max_offset(c, "T", 1) == 1);
+    CHECK(max_offset(c, "TRANS_CHECK_MAX_TIME_TOPIC", 0) == 0);
   }
 
   TEST_CASE("keep asks on beyond the maximum") {

@@ -9,9 +9,10 @@ namespace {
 
 constexpr std::int64_t kBornMs = 1'800'000'000'000;
 
-/// The broker's rounds over one transaction, at the default settings, with a connected producer.
+/// The broker's rounds over one transaction, with a connected producer.
 struct Rounds : Respondent {
-  Rounds() {
+  explicit Rounds(const txn_default::Settings& settings = {})
+      : schedule(settings, 5'000) {
     half.born_ms = half.store_ms = kBornMs;
     half.immunity_s = -1;
   }
@@ -38,7 +39,7 @@ struct Rounds : Respondent {
     return verdict;
   }
 
-  Schedule schedule{{}, 5'000};
+  Schedule schedule;
   tenon_half half{};
   std::int64_t now_ms = kBornMs + 10'000;
   bool full = false;
@@ -64,20 +65,36 @@ TEST_CASE_FIXTURE(Rounds, "nobody is asked about a young or an immune transactio
   CHECK(questions == 0);
 }
 
-TEST_CASE_FIXTURE(Rounds, "an unknown outcome is given up after 15 check-backs in 15 minutes") {
-  for (int i = 0; run(Answer::kUnknown) != TENON_TXN_EXHAUSTED; ++i) {
+TEST_CASE("with max_checks, an unknown outcome is given up after 15 check-backs in 15 minutes") {
+  Rounds rounds({.max_checks = 15});
+  for (int i = 0; rounds.run(Answer::kUnknown) != TENON_TXN_EXHAUSTED; ++i) {
     REQUIRE(i < 32);
   }
-  REQUIRE(checked_ms.size() == 15);
-  CHECK(checked_ms.back() - checked_ms.front() == 14 * 60'000);
-  CHECK(questions == 16);
+  REQUIRE(rounds.checked_ms.size() == 15);
+  CHECK(rounds.checked_ms.back() - rounds.checked_ms.front() == 14 * 60'000);
+  CHECK(rounds.questions == 16);
+}
+
+TEST_CASE_FIXTURE(Rounds, "without a limit, producers are asked ever more seldom, but hourly") {
+  while (now_ms < kBornMs + 100LL * 3'600'000) {
+    REQUIRE(run(Answer::kUnknown) != TENON_TXN_EXHAUSTED);
+  }
+  std::vector<std::int64_t> minutes;
+  for (std::size_t i = 1; i < checked_ms.size(); ++i) {
+    minutes.push_back((checked_ms[i] - checked_ms[i - 1] + 30'000) / 60'000);
+  }
+  std::vector<std::int64_t> expected(14, 1);
+  expected.insert(expected.end(), {2, 4, 8, 16, 32});
+  expected.insert(expected.end(), 98, 60);
+  CHECK(minutes == expected);
+  CHECK(questions == 6000);
 }
 
 TEST_CASE("without an answer, producers are asked once in an interval, and nothing is given up") {
   for (const auto& [answer, full] : {std::pair{Answer::kFailed, false},
                                      std::pair{Answer::kAwaited, false},
                                      std::pair{Answer::kAwaited, true}}) {
-    Rounds rounds;
+    Rounds rounds({.max_checks = 15});
     rounds.full = full;
     while (rounds.now_ms < kBornMs + 3'600'000) {
       REQUIRE(rounds.run(answer) != TENON_TXN_EXHAUSTED);

@@ -49,7 +49,9 @@ void write_waiting(proto::JsonWriter& out, const WaitingMessage& waiting);
 /// Recalls the scheduled messages with a key or an id. @param topic  empty: any
 /// @return kNotFound if there is no such message, kConflict if none of them is scheduled
 Result<Plan> plan_recall(Cluster& cluster, const std::string& key, const std::string& topic);
-/// Commits the given-up transactions with a key or an id. @return as plan_recall()
+/// Commits the pending or abandoned transactions with a key or an id. @return as plan_recall()
 Result<Plan> plan_late_commit(Cluster& cluster, const std::string& key, const std::string& topic);
+/// The same for a rollback.
+Result<Plan> plan_rollback(Cluster& cluster, const std::string& key, const std::string& topic);
 
 }  // namespace tenon::ops
