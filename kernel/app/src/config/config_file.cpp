@@ -1,6 +1,7 @@
 #include "config/config_file.h"
 
 #include "config/config_tree.h"
+#include "config/jvm_options.h"
 
 #include "tenon/base/log.h"
 #include "tenon/base/properties.h"
@@ -13,6 +14,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -177,20 +179,41 @@ Result<> spell_out_home(ConfigTree& tree, config::Problems& problems) {
   return ok();
 }
 
-Result<> add_presets(ConfigTree& tree, std::string_view presets, config::Problems& problems) {
+/// Gives the tree those keys of `fallback` that it lacks. Both have tables of keys.
+/// @param differs  hears of each key that the tree has with another value, and of the value left out
+/// @return the paths of the added keys
+std::vector<std::string> add_missing_keys(
+    ConfigTree& tree,
+    const ConfigNode& fallback,
+    config::Problems& problems,
+    const std::function<void(const std::string&, const ConfigNode&)>& differs = {}) {
   using Table = ConfigNode::Table;
-  TENON_TRY(const ConfigNode root, config::parse_toml(presets, ""));
-  for (const auto& [table, keys] : std::get<Table>(root.value)) {
+  std::vector<std::string> added;
+  for (const auto& [table, keys] : std::get<Table>(fallback.value)) {
     for (const auto& [key, value] : std::get<Table>(keys.value)) {
+      const std::string path = fmt::format("{}.{}", table, key);
       const ConfigNode* given = tree.root.find(table);
-      if (given == nullptr ||
-          (std::holds_alternative<Table>(given->value) && given->find(key) == nullptr)) {
-        tree.presets.push_back(fmt::format("{}.{}", table, key));
-        set_key(tree.root, tree.presets.back(), value, problems);
+      const ConfigNode* own = given == nullptr ? nullptr : given->find(key);
+      if (given == nullptr || (std::holds_alternative<Table>(given->value) && own == nullptr)) {
+        added.push_back(path);
+        set_key(tree.root, path, value, problems);
+      } else if (differs && own != nullptr && config::to_toml(*own) != config::to_toml(value)) {
+        differs(path, value);
       }
     }
   }
-  return ok();
+  return added;
+}
+
+void add_jvm_options(ConfigTree& tree, const ConfigSchema& schema, config::Problems& problems) {
+  for (ConfigTree& options : jvm_options_in_environment(schema.keys, schema.rules, problems)) {
+    std::ranges::move(options.notes, std::back_inserter(tree.notes));
+    add_missing_keys(
+        tree, options.root, problems, [&tree](const std::string& path, const ConfigNode& left_out) {
+          tree.notes.push_back(fmt::format(
+              "{} does not set {}, because that has a value already", left_out.file, path));
+        });
+  }
 }
 
 }  // namespace
@@ -208,7 +231,9 @@ Result<ConfigTree> load_config(const std::string& file,
     tree.notes.push_back(fmt::format("variables for sections that this server does not have: {}",
                                      fmt::join(foreign, ", ")));
   }
-  TENON_TRY(add_presets(tree, presets, problems));
+  add_jvm_options(tree, schema, problems);
+  TENON_TRY(const ConfigNode preset_keys, config::parse_toml(presets, ""));
+  tree.presets = add_missing_keys(tree, preset_keys, problems);
   normalize(tree.root, schema.keys, problems);
   return tree;
 }

@@ -4,12 +4,14 @@
 #include "tenon/base/text.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
 #include <charconv>
 #include <cmath>
 #include <cstddef>
+#include <cstdlib>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -162,6 +164,20 @@ constexpr auto kIdleJvmOptions = std::to_array<IdleJvmOption>({
     {"user.timezone", "a broker's deleteWhen follows the variable TZ, or else the system's zone"},
 });
 
+constexpr auto kAppliedFromEnvironment =
+    std::to_array<std::string_view>({"rocketmq.broker.diskSpaceCleanForciblyRatio",
+                                     "rocketmq.broker.diskSpaceWarningLevelRatio",
+                                     "rocketmq.broker.rebalance.lockMaxLiveTime",
+                                     "rocketmq.namesrv.addr",
+                                     "com.rocketmq.remoting.frameMaxLength"});
+
+/// The other options in a variable are the JVM's own business.
+bool concerns_rocketmq(std::string_view name) {
+  return std::ranges::any_of(
+      std::array{"rocketmq.", "com.rocketmq.", "tls.", "user.home", "user.timezone"},
+      [name](const char* beginning) { return name.starts_with(beginning); });
+}
+
 }  // namespace
 
 std::vector<Property> unpack_jvm_options(Property line) {
@@ -200,6 +216,41 @@ std::vector<Property> unpack_jvm_options(Property line) {
     options.push_back(std::move(line));
   }
   return options;
+}
+
+std::vector<ConfigTree> jvm_options_in_environment(const KeyList& keys,
+                                                   const RocketmqRules& rules,
+                                                   config::Problems& problems) {
+  const RocketmqRules options_only{.mappings = rules.mappings,
+                                   .derive = [](RocketmqFile& /*file*/) {},
+                                   .jvm_options = rules.jvm_options};
+  std::vector<ConfigTree> trees;
+  for (const char* variable :
+       {"JAVA_OPT_EXT", "JAVA_OPT", "JDK_JAVA_OPTIONS", "JAVA_TOOL_OPTIONS"}) {
+    const char* const text = std::getenv(variable);
+    if (text == nullptr) {
+      continue;
+    }
+    std::string applied;
+    std::vector<std::string> left_out;
+    const std::string line = fmt::to_string(fmt::join(split_list(text, "\r\n"), " "));
+    for (const Property& option : unpack_jvm_options({.name = variable, .value = line})) {
+      if (std::ranges::count(kAppliedFromEnvironment, option.name) > 0) {
+        applied += fmt::format("{}={}\n", option.name, option.value);
+      } else if (concerns_rocketmq(option.name)) {
+        left_out.push_back(escape_controls(option.name));
+      }
+    }
+    trees.push_back(RocketmqFile::convert(applied, variable, keys, options_only, problems));
+    if (!left_out.empty()) {
+      trees.back().notes.push_back(fmt::format(
+          "options in {} have no effect there; if you need them, put them into the file "
+          "(docs/migrating/broker-conf.md#jvm-options): {}",
+          variable,
+          fmt::join(left_out, ", ")));
+    }
+  }
+  return trees;
 }
 
 void apply_broker_jvm_options(RocketmqFile& file) {

@@ -164,13 +164,15 @@ void derive_store(RocketmqFile& file) {
   if (file.flag("enableMultiDispatch").value_or(false) || lmq) {
     file.set("enableMultiDispatch", "storage.options.multi_dispatch", true);
   }
-  if (file.integer("fileReservedTime") && !file.flag("keepUnconsumed")) {
+  const auto hours = file.integer("fileReservedTime");
+  const auto keeps = file.flag("keepUnconsumed");
+  if (hours && !keeps) {
     file.set("fileReservedTime", "retention.keep_unconsumed", false);
   }
-  if (const std::int64_t hours = file.integer("fileReservedTime").value_or(0); hours > 0) {
+  if (hours && *hours > 0 && !keeps.value_or(false)) {
     file.set("fileReservedTime",
              "txn_check.options.reserved",
-             fmt::format("{}h", std::min<std::int64_t>(hours, 87'600)));
+             fmt::format("{}h", std::min<std::int64_t>(*hours, 87'600)));
   }
 }
 
@@ -266,14 +268,14 @@ void derive_role(RocketmqFile& file) {
 RocketmqRules rocketmq_broker_rules() {
   return {broker_mappings(),
           [](RocketmqFile& file) {
-            apply_broker_jvm_options(file);
             refuse_unsupported(file);
             derive_identity(file);
             derive_store(file);
             derive_role(file);
             derive_access_control(file);
           },
-          derive_metrics};
+          derive_metrics,
+          apply_broker_jvm_options};
 }
 
 }  // namespace tenon::app

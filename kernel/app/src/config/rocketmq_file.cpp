@@ -113,6 +113,9 @@ ConfigTree RocketmqFile::convert(std::string_view text,
                                  config::Problems& problems) {
   RocketmqFile file(file_name, keys, problems);
   file.add_properties(text, file_name);
+  if (rules.jvm_options) {
+    rules.jvm_options(file);
+  }
   rules.derive(file);
   file.derive_tls();
   for (const KeyMapping& mapping : all_mappings(keys, rules)) {

@@ -43,6 +43,8 @@ struct RocketmqRules {
   std::vector<KeyMapping> mappings{};  ///< the later of two for one path wins
   std::function<void(RocketmqFile&)> derive{};
   std::function<void(RocketmqFile&)> finish{};  ///< if set, runs after all keys are copied
+  /// If set, runs before derive, and also for the JVM's options in the environment.
+  std::function<void(RocketmqFile&)> jvm_options{};
 };
 
 /// Those of the rules and of TLS, then those of the description for other pairs of name and path.
