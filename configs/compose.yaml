@@ -34,6 +34,7 @@ services:
     environment:
       TENON_NAMESRV__OUTSIDE_PORT: "9877"
     ports: ["127.0.0.1:9876:9877"]
+    volumes: ["namesrv:/var/lib/tenon"]
 
   broker-1:
     <<: *broker
@@ -66,6 +67,7 @@ services:
     volumes: ["broker-3:/var/lib/tenon"]
 
 volumes:
+  namesrv:
   broker-1:
   broker-2:
   broker-3:

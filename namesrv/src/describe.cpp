@@ -49,7 +49,8 @@ void describe(config::Visitor& v, NamesrvConfig& c) {
     describe_outside(v, c);
     v.key("kv_config_path",
           &c.kv_config_path,
-          {.doc = "File of the key-value configuration. Empty: kept in memory only.",
+          {.doc = "File of the key-value configuration, one for each name server. Empty: kept in "
+                  "memory only.",
            .rocketmq = "kvConfigPath"});
     v.key("order_message_enable",
           &c.order_message_enable,

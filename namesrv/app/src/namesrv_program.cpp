@@ -79,6 +79,10 @@ Result<NamesrvProgram> load_namesrv_program(const std::string& file) {
 
 Result<> complete(NamesrvProgram& program) {
   TENON_TRY(program.namesrv.kv_config_path, expand_home(program.namesrv.kv_config_path));
+  if (program.namesrv.kv_config_path.empty()) {
+    program.notes.emplace_back(
+        "kv_config_path is empty, so a restart loses the key-value configuration; remove that key");
+  }
   return resolve_listen_host(program.namesrv.listen_host);
 }
 

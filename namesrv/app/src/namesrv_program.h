@@ -14,7 +14,8 @@
 namespace tenon::app {
 
 struct NamesrvProgram {
-  namesrv::NamesrvConfig namesrv{};
+  /// In the working directory, as a broker's store is.
+  namesrv::NamesrvConfig namesrv{.kv_config_path = "kvConfig.json"};
   LogConfig log{};
   PluginConfig plugins{};
   std::vector<config::Slot> interceptors{};

@@ -174,7 +174,14 @@ int serve(Context& context, const DevCommand& o) {
     scratch = std::move(made).value();
     program.value().broker.store_root = scratch->path();
   }
+  const broker::BrokerConfig& broker = program.value().broker;
+  // A broker group's directory is beside the store of a standalone broker, not in it.
+  const std::filesystem::path directory =
+      !o.replication.empty() && o.store.empty()
+          ? std::filesystem::path(broker.store_root.string() + "-" + o.replication)
+          : broker.store_root;
   namesrv::NamesrvConfig namesrv_config;
+  namesrv_config.kv_config_path = (directory / "kvConfig.json").string();
   namesrv_config.listen_host = program.value().broker.listen_host;
   namesrv_config.listen_port = o.namesrv_port;
   const auto namesrv = namesrv::NameServer::start(namesrv_config);
@@ -183,11 +190,6 @@ int serve(Context& context, const DevCommand& o) {
   }
   const std::string namesrv_address = host_port(host_to_call(o.host), namesrv.value()->port());
   if (!o.replication.empty()) {
-    const broker::BrokerConfig& broker = program.value().broker;
-    // Beside the store of a lone broker, not in it.
-    const std::filesystem::path directory =
-        o.store.empty() ? std::filesystem::path(broker.store_root.string() + "-" + o.replication)
-                        : broker.store_root;
     context.stop.on_hangup([] {});  // its brokers have no file of the user's to read again
     return serve_group(context,
                        {o.replication,
