@@ -234,6 +234,10 @@ class Broker(Server):
     def end(self):
         return int(self.runtime()["commitLogMaxOffset"])
 
+    def durable_end(self):
+        """The files have the log up to here. What lies behind it may still be in memory."""
+        return self.status()["log"]["durable"]
+
     def runtime(self):
         return json.loads(self.call(remoting.RUNTIME_INFO).body)["table"]
 

@@ -4,6 +4,7 @@ import os
 import pathlib
 import shutil
 import sys
+import time
 
 from tests import harness
 from tests.cluster.archive.support import OTHER, create, delete, each, wait_problem
@@ -29,6 +30,7 @@ WAY_OUT = "shorten the retention of archived topics"
 
 
 def shorten(master):
+    time.sleep(1)  # Younger objects would expire only once there is room, and then wait for delete_after.
     done(set_topic(master, "+reserve.time=1s"))
 
 

@@ -12,7 +12,7 @@ WAITING = "TENON_MIRROR_WAITING"
 
 
 def envelope_in(broker):
-    records = remoting.records(bytes(log_bytes(broker.store, 0, broker.end())))
+    records = remoting.records(bytes(log_bytes(broker.store, 0, broker.durable_end())))
     return next((record for record in records if record.topic == WAITING), None)
 
 

@@ -9,7 +9,7 @@ from tests import harness
 from tests.harness import Broker, NameServer, case, done, remoting, tool, wait_for
 from tests.harness.absent import BODY_BYTES, Member, Puller, produce
 from tests.harness.browser import Browser
-from tests.harness.findings import wait_ended, wait_found, wait_sound
+from tests.harness.findings import findings, wait_ended, wait_found, wait_sound
 from tests.harness.pair import SERVICE_NOT_AVAILABLE, log_min, succeeds
 from tests.harness.small_disk import SmallSite, on_each_kind
 from tests.harness.web import PEER, READER, Web, consumed, give_up, promtool, watched_metrics
@@ -147,21 +147,27 @@ def held_by_a_group(ctx, site):
     member = Member(ctx, site, "Billing", ["Orders"])
     fill_until_rejected(site)
     member.stop()
-    return "consumer group Billing has not consumed topic Orders"
+    return wait_found(site.master(), "log_held", "consumer group Billing has not consumed topic Orders")
 
 
 def held_by_nobody(_, site):
     fill_until_rejected(site)
-    return "nobody has subscribed topic Orders"
+    return wait_found(site.master(), "log_held", "nobody has subscribed topic Orders")
 
 
 def held_by_dead_letters(_, site):
+    """Sends can be rejected for a moment before that, while the letters move on and free their segments."""
     reader = Puller(site, "Billing", "Orders")
-    with site.master().client() as c:
+
+    def is_held():
         while (sent := c.send("Orders", bytes(4 * BODY_BYTES), 0)).code != SERVICE_NOT_AVAILABLE:
             give_up(c, "Billing", done(sent))
             reader.commit(int(sent.ext["queueOffset"]) + 1)
-    return "dead letters are pending in topic %DLQ%Billing"
+        found = findings(site.master()).get("log_held")
+        return found and "dead letters are pending in topic %DLQ%Billing" in found["cause"] and found
+
+    with site.master().client() as c:
+        return wait_for("the dead letters hold the log", is_held, every=0.1)
 
 
 def remedy_case(name, hold, verb):
@@ -171,7 +177,7 @@ def remedy_case(name, hold, verb):
         site = SmallSite(ctx, "alone", size=8 << 20)
         broker = site.master()
         broker.create_topic("Orders", 1)
-        remedy = wait_found(broker, "log_held", hold(ctx, site))["remedy"]
+        remedy = hold(ctx, site)["remedy"]
         command = shlex.split(
             re.search(rf"tenon ({verb} [^,;]+)", remedy)[1].replace("--retention 1m", "--retention 1s")
         )

@@ -180,6 +180,7 @@ def health_check(ctx):
         with unittest.TestCase().assertRaises(ConnectionResetError):
             c.socket.recv(1)
     wait_for("the node without a leader is not ready", lambda: not site.is_ready(last))
+    assert site.group[stopping].exit_code() == 0  # a second SIGTERM would end it at once
 
 
 @case("group-address/pair")
