@@ -14,6 +14,7 @@ tenon_library(broker LAYER 4
     src/retention/outlook.cpp
     src/retention/readers.cpp
     src/retention/retention.cpp
+    src/retention/set_aside.cpp
     src/retention/unmatched.cpp
     src/log/reserve.cpp
     src/log/split_batch.cpp
@@ -22,6 +23,8 @@ tenon_library(broker LAYER 4
     src/address_keys.cpp
     src/broker_keys.cpp
     src/client/consumers.cpp
+    src/client/filter_offsets.cpp
+    src/client/shares.cpp
     src/client/producers.cpp
     src/client/queue_locks.cpp
     src/client/roster.cpp
@@ -42,6 +45,7 @@ tenon_library(broker LAYER 4
     src/feature/send_hooks.cpp
     src/handler_table.cpp
     src/admin/live_config.cpp
+    src/admin/overrides.cpp
     src/util/local_address.cpp
     src/pull/consumer_filters.cpp
     src/tables/groups.cpp
@@ -81,6 +85,7 @@ tenon_library(broker LAYER 4
     src/requests/send_header.cpp
     src/requests/send_wait.cpp
     src/requests/store_view.cpp
+    src/pull/combined_filters.cpp
     src/pull/filter.cpp
     src/pull/hold_table.cpp
     src/pull/pull_engine.cpp
@@ -134,6 +139,8 @@ tenon_library(broker LAYER 4
     src/tables/table_mark.cpp
     src/tables/table_versions.cpp
     src/tables/settings_table.cpp
+    src/requests/group_starts.cpp
+    src/admin/read_queues.cpp
   HEADERS
     include/tenon/broker/broker.h
     include/tenon/broker/check.h

@@ -92,6 +92,12 @@ if(CMAKE_GENERATOR STREQUAL "Ninja")
   tenon_cluster_test(broker.plugin_files NEEDS ${http} service_grpc)
 endif()
 tenon_cluster_test(broker.reports JOBS 2 NEEDS ${http})
+tenon_cluster_test(defaults.group_starts JOBS 2 NEEDS ${all})
+tenon_cluster_test(defaults.pops JOBS 3 NEEDS ${all})
+tenon_cluster_test(defaults.read_queues JOBS 2 NEEDS ${raft})
+tenon_cluster_test(defaults.set_aside JOBS 3 NEEDS ${all})
+tenon_cluster_test(defaults.settings JOBS 2)
+tenon_cluster_test(defaults.transactions JOBS 2 NEEDS ${http})
 
 tenon_cluster_test(classic KILL_LOOP)
 

@@ -3,6 +3,7 @@
 
 #include "admin/announced_address.h"
 #include "admin/handlers.h"
+#include "admin/read_queues.h"
 #include "cluster_factory.h"
 #include "feature/allocators.h"
 #include "feature/features.h"
@@ -163,6 +164,7 @@ class BrokerImpl final : public Broker {
   std::optional<TrustedTime> trusted_time_{};
   std::unique_ptr<Log> log_{};
   std::unique_ptr<PullEngine> pulls_{};
+  std::optional<FilterOffsets> filter_offsets_{};
   std::optional<Retention> retention_{};
   host::PluginList txn_plugins_{TENON_TXN_CHECK_IID};
   CheckPolicy check_policy_{};
@@ -176,7 +178,7 @@ class BrokerImpl final : public Broker {
   std::optional<StoreLabel> label_{};
   std::unique_ptr<Workers> workers_{};
   std::unique_ptr<net::IoPool> pool_{};
-  LiveConfig live_{config_, clock_};
+  LiveConfig live_{config_, clock_, hooks_.overridden};
   std::unique_ptr<net::ReverseCalls> calls_ = net::ReverseCalls::create();
   std::optional<Services> services_{};
   std::unique_ptr<OtherBrokers> others_ = std::make_unique<OtherBrokers>();
@@ -349,8 +351,14 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
     offsets_.keep_light_file();
   }
   pulls_ = std::make_unique<PullEngine>(config_, *log_);
-  retention_.emplace(
-      config_, *log_, Readers{topics_, groups_, offsets_, consumers_}, *pulls_, clock_);
+  filter_offsets_.emplace(
+      FilterOffsets::Deps{*log_, topics_, groups_, offsets_, filters_, consumers_});
+  retention_.emplace(config_,
+                     *log_,
+                     Readers{topics_, groups_, offsets_, consumers_},
+                     *filter_offsets_,
+                     *pulls_,
+                     clock_);
   const auto delete_lmqs = [this](std::span<tenon_lmq_state> lmqs, Tenure tenure) {
     return role_->deletions().delete_lmqs(lmqs, tenure);
   };
@@ -454,11 +462,11 @@ Result<> BrokerImpl::open_ports() {
 }
 
 Result<> BrokerImpl::build_services() {
-  services_.emplace(Services{config_,    clock_,        advertised_,   *log_,     *retention_,
-                             topics_,    groups_,       offsets_,      filters_,  consumer_filters_,
-                             consumers_, producers_,    locks_,        *pulls_,   holds_,
-                             *workers_,  stats_,        *features_,    *calls_,   live_,
-                             *role_,     hooks_.reload, interceptors_, &registry_});
+  services_.emplace(Services{
+      config_,  clock_,        advertised_,       *log_,      *retention_,      topics_,    groups_,
+      offsets_, filters_,      consumer_filters_, consumers_, *filter_offsets_, producers_, locks_,
+      *pulls_,  holds_,        *workers_,         stats_,     *features_,       *calls_,    live_,
+      *role_,   hooks_.reload, interceptors_,     &registry_});
   live_.add("flushDiskType",
             [this] { return log_->waits_for_disk() ? "SYNC_FLUSH" : "ASYNC_FLUSH"; },
             {});
@@ -514,6 +522,8 @@ void BrokerImpl::start_timers() {
       [this] { expire_clients(); },
       Workers::Lane::kAdmin);
   every_on_worker(milliseconds(config_.retention.round_ms), [this] { run_retention(); });
+  every_on_worker(milliseconds(config_.retention.round_ms),
+                  [this] { log_unwritten({ReadQueues{*log_, topics_, offsets_}.fit_all()}); });
   every_on_worker(kGrowthScan, [this] {
     retention_->losses().begin();
     if (retention_->is_due()) {

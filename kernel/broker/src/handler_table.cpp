@@ -1,6 +1,7 @@
 // Hands each family of requests its parts of the broker.
 #include "admin/handlers.h"
 #include "admin/inspector.h"
+#include "requests/group_starts.h"
 #include "requests/services.h"
 #include "role/role.h"
 
@@ -17,10 +18,13 @@ Handlers handler_table(const Services& s) {
                        s.consumers,
                        s.producers,
                        s.interceptors,
-                       s.offsets});
+                       s.offsets,
+                       s.filter_offsets});
   add_lock_handlers(table, {s.clock, s.log, s.groups, s.consumers, s.locks, s.stats, s.role});
-  add_consumer_offset_handlers(table, {s.log, s.topics, s.groups, s.offsets});
-  add_queue_offset_handlers(table, {s.log, s.topics, s.offsets});
+  const auto starts = std::make_shared<GroupStarts>(s.offsets);
+  add_consumer_offset_handlers(table,
+                               {s.log, s.topics, s.groups, s.offsets, s.filter_offsets, starts});
+  add_queue_offset_handlers(table, {s.log, s.topics, s.offsets, starts});
   add_query_handlers(table, {s.advertised, s.log, s.interceptors});
   add_account_handlers(table, {s.config, s.advertised, s.interceptors});
   add_topic_handlers(table, {s.log, s.topics, s.offsets, s.role.deletions()});
@@ -42,7 +46,8 @@ Handlers handler_table(const Services& s) {
                              s.consumers,
                              s.holds,
                              s.calls,
-                             s.features});
+                             s.features,
+                             s.filter_offsets});
   add_queue_admin_handlers(table, {s.log, s.retention, s.role.deletions()});
   add_role_handlers(
       table,
@@ -62,7 +67,9 @@ ClaimDeps claim_deps(const Services& s) {
           s.stats,
           s.offsets,
           s.retention.outlook(),
-          lend};
+          lend,
+          s.topics,
+          s.groups};
 }
 
 }  // namespace tenon::broker

@@ -2,6 +2,7 @@
 // (spec: broker §11, §11.1, §15.3; remoting §7.4, §7.5).
 #include "admin/handlers.h"
 #include "client/consumers.h"
+#include "client/filter_offsets.h"
 #include "feature/features.h"
 #include "log/log.h"
 #include "log/position_check.h"
@@ -63,6 +64,9 @@ Result<> set_offset(const GroupOffsetDeps& s,
                     std::int64_t offset) {
   const std::int64_t previous = s.offsets.query(group, topic, queue_id);
   TENON_TRY(s.offsets.commit_checked(group, topic, queue_id, offset));
+  if (offset != previous + 1) {  // to skip one message gives up nothing that is set aside
+    s.filter_offsets.forget({group, topic, queue_id});
+  }
   s.offsets.note_reset({group, topic, queue_id});
   return s.features.offset_set({group, topic, queue_id}, previous, offset);
 }

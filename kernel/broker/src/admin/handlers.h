@@ -20,6 +20,7 @@ namespace tenon::broker {
 
 class Deletions;
 class Features;
+class FilterOffsets;
 class HoldTable;
 class Retention;
 class Workers;
@@ -96,6 +97,7 @@ struct GroupOffsetDeps {
   HoldTable& holds;
   net::ReverseCalls& calls;
   const Features& features;
+  FilterOffsets& filter_offsets;
 };
 void add_group_offset_handlers(Handlers& table, const GroupOffsetDeps& s);  ///< 222 314
 

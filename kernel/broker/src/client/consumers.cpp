@@ -218,7 +218,7 @@ std::string Consumers::check_mismatch(std::string_view name,
     return {};  // a member that names a topic twice differs from itself
   }
   return fmt::format(
-      "members of a group subscribe differently and take messages from each other group={} "
+      "members of a group subscribe differently, so some messages may have to wait group={} "
       "client={} wants={} other={} wants={}",
       quote_text(name),
       quote_if_needed(changed->client_id),
@@ -483,6 +483,32 @@ bool Consumers::is_member(const net::ConnectionPtr& connection, std::string_view
   return s.member(name, connection->id()) != nullptr;
 }
 
+WantedPtr Consumers::wanted_by(std::uint64_t connection, std::string_view name) const {
+  Shard& s = shard(name);
+  const std::scoped_lock lock(s.mutex);
+  const ClientChannel* const member = s.member(name, connection);
+  return member != nullptr ? member->wanted : nullptr;
+}
+
+std::vector<WantedPtr> Consumers::wanted_by_pullers(std::string_view name) const {
+  const Shard& s = shard(name);
+  const std::scoped_lock lock(s.mutex);
+  const auto it = s.groups.find(name);
+  return it != s.groups.end() && it->second.manner.model == proto::MessageModel::kClustering
+             ? it->second.roster.wanted_by_rebalancing()
+             : std::vector<WantedPtr>();
+}
+
+bool Consumers::has_mismatch(std::string_view name) const {
+  if (mismatched_groups() == 0) {
+    return false;
+  }
+  const Shard& s = shard(name);
+  const std::scoped_lock lock(s.mutex);
+  const auto it = s.groups.find(name);
+  return it != s.groups.end() && it->second.mismatch;
+}
+
 std::optional<std::string> Consumers::broadcasting_member(std::uint64_t connection,
                                                           std::string_view name) const {
   const PullView view = pull_view(name, {});
@@ -501,6 +527,17 @@ bool Consumers::has_left(std::string_view name, std::string_view topic) const {
     return found != nullptr && !found->second->subscriptions.empty() &&
            !found->second->subscriptions.contains(topic);
   });
+}
+
+std::vector<std::shared_ptr<const proto::SubscriptionData>> Consumers::subscriptions_of(
+    std::string_view name, std::string_view topic) const {
+  const Shard& s = shard(name);
+  const std::scoped_lock lock(s.mutex);
+  const auto it = s.groups.find(name);
+  if (it == s.groups.end()) {
+    return {};
+  }
+  return it->second.roster.subscriptions_of(topic);
 }
 
 std::set<std::string> Consumers::groups_of_topic(std::string_view topic) const {

@@ -140,12 +140,21 @@ class Consumers {
                     std::string_view group,
                     std::int64_t now_ms);
   bool is_member(const net::ConnectionPtr& connection, std::string_view group) const;
+  /// Returns null if the connection is no member.
+  WantedPtr wanted_by(std::uint64_t connection, std::string_view group) const;
+  /// What the members subscribe that share the group's committed offsets by pulling, each once.
+  std::vector<WantedPtr> wanted_by_pullers(std::string_view group) const;
+  /// Whether its members subscribe differently. It takes no lock while those of no group do.
+  bool has_mismatch(std::string_view group) const;
   /// Nothing unless the group broadcasts. Else the connection's client id; empty if it is no member.
   std::optional<std::string> broadcasting_member(std::uint64_t connection,
                                                  std::string_view group) const;
   /// Whether the group runs with other topics than this one. Members that assign queues to
   /// themselves subscribe to none, and may be reading any.
   bool has_left(std::string_view group, std::string_view topic) const;
+  /// What the members subscribe of the topic, each expression once.
+  std::vector<std::shared_ptr<const proto::SubscriptionData>> subscriptions_of(
+      std::string_view group, std::string_view topic) const;
   std::set<std::string> groups_of_topic(std::string_view topic) const;
   std::vector<ClientChannel> channels(std::string_view group) const;
   /// The freshest connection of that member.

@@ -51,6 +51,12 @@ std::vector<proto::MessageQueue> QueueLocks::lock(const proto::LockRequest& requ
   return held;
 }
 
+bool QueueLocks::is_locked(std::string_view group, const proto::MessageQueue& queue) const {
+  const std::scoped_lock guard(mutex_);
+  const auto queues = groups_.find(group);
+  return queues != groups_.end() && queues->second.contains(queue);
+}
+
 void QueueLocks::adopt(const proto::LockRequest& held, std::int64_t now_ms, bool overrule) {
   const std::scoped_lock guard(mutex_);
   auto& queues = groups_[held.group];

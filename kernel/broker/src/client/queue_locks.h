@@ -49,6 +49,8 @@ class QueueLocks {
   void on_change(Listener listener) { listener_ = std::move(listener); }
   /// The locks that have not lapsed, by owner.
   std::vector<proto::LockRequest> held(std::int64_t now_ms) const;
+  /// Whether a client has locked the queue, and sweep() has not forgotten that.
+  bool is_locked(std::string_view group, const proto::MessageQueue& queue) const;
   /// Forgets lapsed locks.
   void sweep(std::int64_t now_ms);
   std::size_t size() const;  ///< locks that are remembered

@@ -34,6 +34,7 @@ void Roster::add(const ClientChannel& member) {
     rebalancing_.insert(&member);
   }
   Variant& variant = variants_[member.wanted->key];
+  variant.rebalancing += member.pops ? 0U : 1U;
   if (variant.members++ > 0) {
     return;
   }
@@ -51,7 +52,11 @@ void Roster::remove(const ClientChannel& member) {
   by_id_.erase({member.client_id, &member});
   rebalancing_.erase(&member);
   const auto variant = variants_.find(member.wanted->key);
-  if (variant == variants_.end() || --variant->second.members > 0) {
+  if (variant == variants_.end()) {
+    return;
+  }
+  variant->second.rebalancing -= member.pops ? 0U : 1U;
+  if (--variant->second.members > 0) {
     return;
   }
   const Wanted& wanted = *variant->second.wanted;
@@ -136,12 +141,33 @@ std::optional<Roster::Choice> Roster::choice(std::string_view topic) const {
   return chosen;
 }
 
+std::vector<std::shared_ptr<const proto::SubscriptionData>> Roster::subscriptions_of(
+    std::string_view topic) const {
+  std::vector<std::shared_ptr<const proto::SubscriptionData>> found;
+  if (const auto of_topic = interests_.find(topic); of_topic != interests_.end()) {
+    for (const auto& [digest, interest] : of_topic->second) {
+      found.push_back(interest.data);
+    }
+  }
+  return found;
+}
+
 std::vector<const ClientChannel*> Roster::with_id(std::string_view client_id) const {
   std::vector<const ClientChannel*> found;
   for (auto it = by_id_.lower_bound({client_id, nullptr});
        it != by_id_.end() && it->first == client_id;
        ++it) {
     found.push_back(it->second);
+  }
+  return found;
+}
+
+std::vector<WantedPtr> Roster::wanted_by_rebalancing() const {
+  std::vector<WantedPtr> found;
+  for (const auto& [key, variant] : variants_) {
+    if (variant.rebalancing > 0) {
+      found.push_back(variant.wanted);
+    }
   }
   return found;
 }

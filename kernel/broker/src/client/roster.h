@@ -20,7 +20,7 @@ namespace tenon::broker {
 
 struct ClientChannel;
 
-/// Whether two members take messages from each other. Those that pop may have different topics.
+/// Whether one of two members can pass a message that the other wants. Those that pop may have different topics.
 bool subscribe_differently(const ClientChannel& a, const ClientChannel& b);
 
 /// From add() to remove(), a member keeps its address, client id, `wanted` and `pops`.
@@ -34,6 +34,8 @@ class Roster {
   const std::set<const ClientChannel*>& rebalancing() const noexcept { return rebalancing_; }
   /// @return null if no member has that key
   WantedPtr wanted(std::uint64_t key) const;
+  /// What those subscribe that divide the queues among themselves, each once.
+  std::vector<WantedPtr> wanted_by_rebalancing() const;
   /// Whether subscribe_differently() holds for any two.
   bool mismatch() const noexcept {
     return digests_.size() > 1 && (disputed_topics_ > 0 || !rebalancing_.empty());
@@ -48,6 +50,9 @@ class Roster {
   };
   /// @return nothing if no member subscribes the topic
   std::optional<Choice> choice(std::string_view topic) const;
+  /// What the members subscribe of the topic, each expression once.
+  std::vector<std::shared_ptr<const proto::SubscriptionData>> subscriptions_of(
+      std::string_view topic) const;
   /// Takes the versions from the heartbeat of a member that was added with these subscriptions.
   void note_versions(const proto::ConsumerData& data);
   /// The topics whose choice() may have changed since the last call.
@@ -57,6 +62,7 @@ class Roster {
   struct Variant {
     WantedPtr wanted{};
     std::size_t members = 0;
+    std::size_t rebalancing = 0;
   };
   /// One expression for one topic.
   struct Interest {

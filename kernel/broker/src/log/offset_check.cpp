@@ -332,6 +332,13 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
       }
     }
   }
+  const auto within_queue = [this](const GroupQueue& of, std::int64_t offset) {
+    return std::min(offset, end_of_queue(log_, of.topic, of.queue_id));
+  };
+  if (done.has_value()) {
+    offsets_.revise_notes(Note::kFilterOffset, Offsets::Keep::kLikeCommit, within_queue);
+    offsets_.revise_notes(Note::kFilterSince, Offsets::Keep::kLikeCommit, within_queue);
+  }
   if (fitted > kFittedOffsetsLogged) {
     log_warn("broker", "committed offsets moved back to the end of their queue count={}", fitted);
   }

@@ -277,7 +277,7 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
   if (!request.may_block) {
     hurried.emplace(host::ReadScope::Parks::kEverybody);
   }
-  read_once(request, out);
+  request.stop_at != nullptr ? read_until_stop(request, out) : read_once(request, out);
   if (hurried && hurried->load != nullptr) {
     out.need_worker = true;
   } else if (out.failed && host::ReadScope::current() != nullptr) {
@@ -290,6 +290,24 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
         "this master lacks older messages that another member of its broker group may have; they "
         "come when that member leads";
   }
+}
+
+void PullEngine::read_until_stop(PullRead request, PullResult& out) const {
+  PullRead probe = request;
+  probe.filter = request.stop_at;
+  probe.max_count = 1;
+  PullResult stop;
+  read_once(probe, stop);
+  if (stop.failed || stop.need_worker) {
+    out.failed = stop.failed;
+    out.damaged = stop.damaged;
+    out.need_worker = stop.need_worker;
+    return;
+  }
+  const bool stops = stop.status == PullStatus::kFound;
+  request.end = std::max(request.offset, stop.next_offset - (stops ? 1 : 0));
+  read_once(request, out);
+  out.waits = stops && request.end == request.offset;
 }
 
 void PullEngine::read_once(const PullRead& request, PullResult& out) const {
@@ -315,6 +333,16 @@ void PullEngine::read_once(const PullRead& request, PullResult& out) const {
   if (scan.cold) {
     out.need_worker = true;
     return;
+  }
+  if (scan.n > 0 && scan.places[scan.n - 1] >= request.end) {
+    const auto places = std::span(scan.places).first(scan.n);
+    scan.n =
+        static_cast<std::size_t>(std::ranges::lower_bound(places, request.end) - places.begin());
+    if (scan.n == 0) {
+      out.status = PullStatus::kOffsetFoundNull;
+      out.next_offset = request.end;
+      return;
+    }
   }
   if (scan.n > 0) {
     proto::BatchReads batches;

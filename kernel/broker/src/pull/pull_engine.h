@@ -43,6 +43,8 @@ struct PullRead {
       -1;  ///< what its records say; -1 for an LMQ, whose records are of other queues
   /// The reader takes inner batches apart. Else, and with a filter, each message comes as a record.
   bool whole_batches = false;
+  std::int64_t end = INT64_MAX;     ///< the read ends in front of this offset at the latest
+  const Filter* stop_at = nullptr;  ///< and in front of the first message that matches this
 };
 
 /// Views stay valid until release() or destruction; move only.
@@ -58,6 +60,7 @@ class PullResult {
   bool damaged = false;      ///< with `failed`: the next message, or its queue entry
   std::string reason{};      ///< with `failed`: a remark, if the storage has said why
   bool need_worker = false;  ///< data not in memory: repeat with may_block
+  bool waits = false;        ///< the first message is one that `stop_at` matches
   bool suggest_slave = false;
   bool has_whole_batches = false;
   std::int64_t next_offset = 0;
@@ -86,6 +89,7 @@ class PullEngine {
  private:
   struct Scan;
   bool is_index_cold(const PullRead& request, std::size_t entries) const;
+  void read_until_stop(PullRead request, PullResult& out) const;
   void read_once(const PullRead& request, PullResult& out) const;
   tenon_status read_index(PullRead request, Scan& scan, std::int64_t end, tenon_hold& hold) const;
   void scan(const PullRead& request, Scan& scan, PullResult& out) const;

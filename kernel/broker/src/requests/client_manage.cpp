@@ -1,12 +1,14 @@
 // Heartbeats and membership of clients (spec: broker §10, remoting §5.2 to §5.6).
 #include "client/clearance.h"
 #include "client/consumers.h"
+#include "client/filter_offsets.h"
 #include "client/permit.h"
 #include "client/producers.h"
 #include "pull/filter.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
 #include "retention/readers.h"
+#include "tables/attributes.h"
 #include "tables/groups.h"
 #include "tables/limits.h"
 #include "tables/offsets.h"
@@ -70,7 +72,12 @@ Result<> join_as_consumer(const ClientDeps& s,
                           Consumers::Registration who,
                           const proto::ConsumerData& data) {
   TENON_TRY(check_subscriptions(data));
-  const GroupPtr group = s.groups.find_or_create(data.group);
+  std::vector<std::string_view> consumed(data.subscriptions.size());
+  std::ranges::transform(data.subscriptions, consumed.begin(), &proto::SubscriptionData::topic);
+  // A gRPC client may send a heartbeat before its settings, and its topics decide what its group is.
+  const GroupPtr group = who.pops && consumed.empty()
+                             ? s.groups.find(data.group)
+                             : group_of_consumer(s.groups, s.topics, data.group, consumed);
   if (group == nullptr) {
     TENON_TRY(s.groups.check_new(data.group));
   } else {
@@ -89,6 +96,7 @@ Result<> join_as_consumer(const ClientDeps& s,
       note_subscription(s.offsets, data.group, one.topic);
     }
   }
+  s.filter_offsets.follow_members(data.group);
   if (joins_broadcast) {
     s.offsets.positions().check_again();  // it may have passed a break without a name
   }
@@ -201,9 +209,10 @@ Result<Reply> check_client(const ClientDeps& s, const Request& request) {
   if (!s.config.property_filter) {
     return Reply::error(Code::kSystemError, fmt::format(remark::kFilterNotSupported, type));
   }
-  const GroupPtr group = s.groups.find(document.root()["group"].string());
-  auto filter =
-      s.filters.compile(filter_type_of(group.get(), type), subscription["subString"].string());
+  const std::string_view name = document.root()["group"].string();
+  const GroupPtr group = s.groups.find(name);
+  auto filter = s.filters.compile(
+      filter_type_of(group.get(), type), subscription["subString"].string(), name);
   if (filter.has_error()) {
     return Reply::error(Code::kSubscriptionParseFailed, filter.error().detail);
   }
@@ -211,6 +220,20 @@ Result<Reply> check_client(const ClientDeps& s, const Request& request) {
 }
 
 }  // namespace
+
+GroupPtr group_of_consumer(Groups& groups,
+                           const Topics& topics,
+                           std::string_view group,
+                           const std::vector<std::string_view>& consumed) {
+  if (GroupPtr known = groups.find(group)) {
+    return known;
+  }
+  const bool fifo = std::ranges::any_of(consumed, [&topics](std::string_view name) {
+    const TopicPtr topic = topics.find(name);
+    return topic != nullptr && message_type_of(topic->config()) == "FIFO";
+  });
+  return groups.find_or_create(group, fifo ? Groups::Order::kFifo : Groups::Order::kAny);
+}
 
 TopicPtr ensure_retry_topic(Topics& topics,
                             const proto::SubscriptionGroupConfig& group,

@@ -1,6 +1,8 @@
 // Committed offsets: 14, 15, 43 (spec: broker §11, remoting §6.4).
+#include "client/filter_offsets.h"
 #include "log/log.h"
 #include "log/position_check.h"
+#include "requests/group_starts.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
 #include "role/role.h"
@@ -10,6 +12,7 @@
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
+#include "tenon/proto/queue_fields.h"
 #include "tenon/proto/seek.h"
 #include "tenon/record/queue_start.h"
 
@@ -49,6 +52,15 @@ std::optional<std::int64_t> start_of_new_group(const ConsumerOffsetDeps& s, cons
   return std::nullopt;
 }
 
+/// The client now applies its consumeFromWhere; see requests/group_starts.h.
+void await_start(const ConsumerOffsetDeps& s, const Request& request, const GroupQueue& q) {
+  const GroupPtr group = s.groups.find(q.group);
+  const auto created = group != nullptr ? created_ms(*group) : std::nullopt;
+  if (created && request.command.field(proto::kInspectsField) != "true") {
+    s.starts->note_unplaced(request.connection->id(), q, *created);
+  }
+}
+
 bool topic_exists(const ConsumerOffsetDeps& s, std::string_view topic) {
   return s.topics.find(topic) != nullptr || is_light_name(topic);
 }
@@ -83,7 +95,7 @@ Result<bool> commit_offset(const ConsumerOffsetDeps& s,
   TENON_TRY(
       const bool counts,
       position.commit(offset, request.connection->id(), c.field(proto::kSeekField) == "true"));
-  if (counts) {
+  if (counts && s.filter_offsets.takes_commit(q, request.connection->id())) {
     TENON_TRY(s.offsets.commit_checked(q.group, q.topic, q.queue_id, offset));
   }
   return counts;
@@ -103,7 +115,8 @@ Result<Reply> query(const ConsumerOffsetDeps& s, const Request& request) {
   } else if (known) {
     position.asked(request.connection->id());
   }
-  const std::int64_t offset = s.offsets.query(q.group, q.topic, q.queue_id);
+  const std::int64_t offset = s.filter_offsets.start(q, request.connection->id())
+                                  .value_or(s.offsets.query(q.group, q.topic, q.queue_id));
   if (offset >= 0) {
     reply.field("offset", offset);
     return reply;
@@ -113,6 +126,9 @@ Result<Reply> query(const ConsumerOffsetDeps& s, const Request& request) {
   if (const auto start = zero_allowed ? start_of_new_group(s, q) : std::nullopt) {
     reply.field("offset", *start);
     return reply;
+  }
+  if (zero_allowed) {
+    await_start(s, request, q);
   }
   reply.code = Code::kQueryNotFound;
   reply.remark = remark::kOffsetNotFound;

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <initializer_list>
+#include <memory>
 #include <unordered_map>
 #include <utility>
 
@@ -24,8 +25,10 @@ struct Advertised;
 class Consumers;
 class DiskOutlook;
 class Features;
+class FilterOffsets;
 class Filters;
 class Groups;
+class GroupStarts;
 class Log;
 class Offsets;
 class Producers;
@@ -74,6 +77,7 @@ struct HandlerEntry {
   std::int32_t replica_code = proto::ResponseCode::kSystemError;
   std::string_view replica_remark{};  ///< empty = where the master is
   bool polls = false;  ///< it may be parked for long, and be repeated at a new master
+  std::function<bool(const Request&)> is_quick{};  ///< true: it runs as kInline all the same
   LatencyHistogram* latency = nullptr;  ///< set by the router
 };
 using Handlers = std::unordered_map<std::int32_t, HandlerEntry>;
@@ -119,6 +123,7 @@ struct ClientDeps {
   Producers& producers;
   const host::Interceptors& interceptors;
   Offsets& offsets;
+  FilterOffsets& filter_offsets;
 };
 void add_client_handlers(Handlers& table, const ClientDeps& s);  ///< 34 35 38 46
 
@@ -138,6 +143,8 @@ struct ConsumerOffsetDeps {
   Topics& topics;
   Groups& groups;
   Offsets& offsets;
+  const FilterOffsets& filter_offsets;
+  std::shared_ptr<GroupStarts> starts;
 };
 void add_consumer_offset_handlers(Handlers& table, const ConsumerOffsetDeps& s);  ///< 14 15 43
 
@@ -145,6 +152,7 @@ struct QueueOffsetDeps {
   Log& log;
   Topics& topics;
   Offsets& offsets;
+  std::shared_ptr<GroupStarts> starts;
 };
 void add_queue_offset_handlers(Handlers& table, const QueueOffsetDeps& s);  ///< 29 30 31 32
 
@@ -173,10 +181,18 @@ struct ClaimDeps {
   Offsets& offsets;
   const DiskOutlook& outlook;
   std::function<void(const Request&, const InspectorUser&)> inspect;
+  const Topics& topics;
+  Groups& groups;
 };
 /// Adds the codes that features claim. @return kInvalid for one that the broker serves itself
 Result<> add_claimed_handlers(Handlers& table, const ClaimDeps& s);
 
+/// As Groups::find_or_create, for a consumer of these topics. If one is FIFO, so is a new group.
+std::shared_ptr<const proto::SubscriptionGroupConfig> group_of_consumer(
+    Groups& groups,
+    const Topics& topics,
+    std::string_view group,
+    const std::vector<std::string_view>& consumed);
 /// The topic %RETRY%group of a heartbeat or a send-back, created if absent (not persisted).
 TopicPtr ensure_retry_topic(Topics& topics,
                             const proto::SubscriptionGroupConfig& group,

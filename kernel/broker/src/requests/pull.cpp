@@ -19,16 +19,6 @@
 namespace tenon::broker {
 namespace {
 
-PullRead read_of(const PullHeader& header, tenon_queue queue, const FilterPtr& filter) noexcept {
-  return {.queue = queue,
-          .offset = header.offset,
-          .max_count = header.max_count,
-          .max_bytes = header.max_bytes,
-          .filter = filter.get(),
-          .queue_id = header.topic.starts_with(kLightPrefix) ? -1 : header.queue_id,
-          .whole_batches = header.whole_batches};
-}
-
 using Code = proto::ResponseCode;
 
 constexpr std::int64_t kSuspendMaxMs = 3'600'000;
@@ -64,6 +54,17 @@ PullProcessor::PullProcessor(const PullDeps& deps, StateOf state_of)
       state_of_(std::move(state_of)),
       worker_stats_(deps.stats.add_thread()),
       worker_items_(deps.stats.items()) {}
+
+PullRead PullProcessor::read_of(const PullHeader& header, const Checked& checked) noexcept {
+  const PullRead read{.queue = checked.queue,
+                      .offset = header.offset,
+                      .max_count = header.max_count,
+                      .max_bytes = header.max_bytes,
+                      .filter = checked.filter.get(),
+                      .queue_id = header.topic.starts_with(kLightPrefix) ? -1 : header.queue_id,
+                      .whole_batches = header.whole_batches};
+  return checked.share ? checked.share->applied_to(read) : read;
+}
 
 /// Trap: a replica may show a message before its master does, whose disk or dispatcher is slower. A
 /// consumer that comes from there is ahead of the queue, and would drop it on a correction. So it is
@@ -108,16 +109,21 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     return;
   }
   header.clearance = clearance_to_read(s_.interceptors, request, header.topic);
-  const Checked checked = check(io, header, request.connection);
+  Checked checked = check(io, header, request.connection);
   if (checked.code != 0) {
     answer_error(caller, checked.code, checked.remark);
     return;
   }
-  const tenon_queue queue = checked.queue;
   const std::uint64_t since_ns = system_clock().mono_ns();
   PullResult result;
-  const auto refusal = read_cleared(
-      s_.pulls, read_of(header, queue, checked.filter), header.group, header.clearance, result);
+  if (const auto turn = check_share(caller, header, &request.command, checked); turn.stops()) {
+    const tenon_queue_bounds bounds = s_.log.bounds(checked.queue);
+    result.min_offset = bounds.min_offset;
+    result.max_offset = bounds.max_offset;
+    return redirect(caller, header, checked, result, turn);
+  }
+  const auto refusal =
+      read_cleared(s_.pulls, read_of(header, checked), header.group, header.clearance, result);
   const bool served = !refusal && !result.failed && !result.need_worker;
   const PositionCheck::Verdict verdict =
       check_position(caller, header, served ? result.next_offset : header.offset, &request.command);
@@ -150,7 +156,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
   }
   if (result.need_worker) {
     log_if_overtaken(request, header, result.min_offset);
-    to_worker(caller, header, checked, queue);
+    to_worker(caller, header, checked);
     return;
   }
   count(io, header, result);
@@ -159,7 +165,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
   const std::int32_t code = pull_code(result.status, header.offset);
   if (!result.failed && code == Code::kPullNotFound &&
       (header.sys_flag & PullHeader::kSuspend) != 0) {
-    park(request, header, checked, queue);
+    park(request, header, checked, result.waits);
     return;
   }
   if (!result.failed && code == Code::kPullOffsetMoved && !s_.log.is_replica()) {
@@ -211,9 +217,10 @@ void PullProcessor::redirect(const Caller& caller,
                              const PullResult& read,
                              const PositionCheck::Verdict& verdict) const {
   if (verdict.needs_heartbeat) {
-    return answer_error(caller,
-                        Code::kSubscriptionNotExist,
-                        "the group broadcasts, and this connection has sent no heartbeat yet");
+    return answer_error(
+        caller,
+        Code::kSubscriptionNotExist,
+        "the members of this group differ, and this connection has sent no heartbeat yet");
   }
   const std::int64_t resume = verdict.resume.value_or(0);
   PullResult moved;
@@ -230,8 +237,10 @@ void PullProcessor::redirect(const Caller& caller,
 void PullProcessor::park(const Request& request,
                          const PullHeader& header,
                          const Checked& checked,
-                         tenon_queue queue) {
+                         bool waits) {
   constexpr std::size_t kShortExpressionBytes = 256;
+  constexpr std::int64_t kOtherMemberWaitMs = 1'000;
+  const tenon_queue queue = checked.queue;
   const std::size_t bytes =
       header.subscription.size() > kShortExpressionBytes ? 4 * header.subscription.size() : 0;
   if (s_.holds.size() >= s_.config.parked_pull_max || s_.holds.is_crowded(queue, header.topic) ||
@@ -268,9 +277,10 @@ void PullProcessor::park(const Request& request,
   pull->slot = parked.size();
   parked.push_back(pull);
 
-  const std::int64_t wait_ms = s_.config.long_polling
-                                   ? std::clamp<std::int64_t>(header.suspend_ms, 1, kSuspendMaxMs)
-                                   : s_.config.short_polling_ms;
+  const std::int64_t wait_ms =
+      s_.config.long_polling ? std::clamp<std::int64_t>(
+                                   header.suspend_ms, 1, waits ? kOtherMemberWaitMs : kSuspendMaxMs)
+                             : s_.config.short_polling_ms;
   net::IoThread& thread = request.connection->io_thread();
   pull->timer = thread.after(std::chrono::milliseconds(wait_ms), [this, pull, &thread] {
     if (s_.holds.take(pull)) {
@@ -283,7 +293,7 @@ void PullProcessor::park(const Request& request,
   s_.holds.park(pull);
   // Trap: a message that arrived between the read and park() woke nobody: look again (broker §8.5).
   const tenon_queue now = queue != 0 ? queue : record::find_lmq(s_.log, header.topic).value_or(0);
-  if (s_.log.bounds(now).max_offset > header.offset && s_.holds.take(pull)) {
+  if (!waits && s_.log.bounds(now).max_offset > header.offset && s_.holds.take(pull)) {
     rerun(state_of_(thread), pull);
   }
 }
@@ -326,7 +336,7 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
   header.expression_type = pull->text(ParkedPull::kExpressionType);
   header.sub_version = pull->sub_version;
   header.clearance = pull->clearance;
-  const Checked checked = check(io, header, pull->connection);
+  Checked checked = check(io, header, pull->connection);
   if (checked.code != 0) {
     answer_error(caller, checked.code, checked.remark);
     return;
@@ -334,13 +344,14 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
   // The members or filter.type may have changed the filter while it passed messages over.
   const bool may_change =
       (header.sys_flag & PullHeader::kSubscription) == 0 || header.expression_type == kSqlType;
-  if (may_change && checked.filter != pull->filter) {
+  if ((may_change && checked.filter != pull->filter) ||
+      s_.filter_offsets.concerns({header.group, header.topic, header.queue_id})) {
     header.offset = pull->asked_offset;
+    check_share(caller, header, nullptr, checked);
   }
-  const tenon_queue queue = checked.queue;
   PullResult result;
-  const auto refusal = read_cleared(
-      s_.pulls, read_of(header, queue, checked.filter), header.group, header.clearance, result);
+  const auto refusal =
+      read_cleared(s_.pulls, read_of(header, checked), header.group, header.clearance, result);
   const bool served = !refusal && !result.failed && !result.need_worker;
   if (const auto verdict =
           check_position(caller, header, served ? result.next_offset : header.offset, nullptr);
@@ -351,11 +362,11 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
     return answer_error(caller, refusal->code, refusal->remark);
   }
   if (result.need_worker) {
-    to_worker(caller, header, checked, queue);
+    to_worker(caller, header, checked);
     return;
   }
   count(io, header, result);
-  if (result.status == PullStatus::kOffsetOverflowOne && pull->offset != pull->asked_offset) {
+  if (result.status == PullStatus::kOffsetOverflowOne && header.offset != pull->asked_offset) {
     result.status = PullStatus::kNoMatchedMessage;  // entries were passed over while it waited
   }
   count_unmatched(header.group, header.topic, result, pull->asked_offset);
@@ -417,8 +428,7 @@ void PullProcessor::connection_closed(const net::ConnectionPtr& connection) {
 
 void PullProcessor::to_worker(const Caller& caller,
                               const PullHeader& header,
-                              const Checked& checked,
-                              tenon_queue queue) {
+                              const Checked& checked) {
   const std::uint64_t since_ns = s_.clock.mono_ns();
   const auto refuse =
       [this, connection = caller.connection, opaque = caller.opaque, kind = caller.kind](
@@ -430,8 +440,9 @@ void PullProcessor::to_worker(const Caller& caller,
                   connection = caller.connection,
                   opaque = caller.opaque,
                   kind = caller.kind,
-                  read = read_of(header, queue, checked.filter),
-                  filter = checked.filter,  // keeps that of `read`
+                  read = read_of(header, checked),
+                  filter = checked.filter,  // this and the next keep those of `read`
+                  share = checked.share,
                   group = checked.group,
                   topic_flag = checked.topic_flag(),
                   clearance = header.clearance,

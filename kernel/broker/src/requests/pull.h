@@ -1,6 +1,7 @@
 // PULL_MESSAGE 11 and LITE_PULL_MESSAGE 361 with long polling (spec: broker §8, remoting §6.2).
 #pragma once
 
+#include "client/filter_offsets.h"
 #include "log/position_check.h"
 #include "pull/hold_table.h"
 #include "pull/pull_engine.h"
@@ -61,6 +62,8 @@ struct PullDeps {
   Stats& stats;
   const host::Interceptors& interceptors;
   Losses& losses;
+  FilterOffsets& filter_offsets;
+  const QueueLocks& locks;
 };
 
 class PullProcessor {
@@ -96,6 +99,7 @@ class PullProcessor {
     const Topic* topic = nullptr;  ///< null for an LMQ
     tenon_queue queue = 0;         ///< 0 for an LMQ that has had no message
     FilterPtr filter{};
+    std::optional<Share> share{};  ///< while members subscribe differently; it has `filter`
 
     std::int32_t topic_flag() const { return topic != nullptr ? topic->config().sys_flag : 0; }
   };
@@ -106,6 +110,12 @@ class PullProcessor {
   Checked check(const IoState& io, const PullHeader& header, const net::ConnectionPtr& peer) const;
   void go_on_without_heartbeat(const PullHeader& header, Checked& out) const;
   void check_subscription(const PullHeader& header, Checked& out) const;
+  /// Gives a member the share of its own filter. @param request  null for a pull that has waited
+  PositionCheck::Verdict check_share(const Caller& caller,
+                                     const PullHeader& header,
+                                     const proto::CommandView* request,
+                                     Checked& checked) const;
+  static PullRead read_of(const PullHeader& header, const Checked& checked) noexcept;
   /// Notes where the group stands. @param request  null for a pull that has waited
   PositionCheck::Verdict check_position(const Caller& caller,
                                         const PullHeader& header,
@@ -118,16 +128,11 @@ class PullProcessor {
                 const Checked& checked,
                 const PullResult& read,
                 const PositionCheck::Verdict& verdict) const;
-  void park(const Request& request,
-            const PullHeader& header,
-            const Checked& checked,
-            tenon_queue queue);
+  /// @param waits  for a member with another filter, and not for a message
+  void park(const Request& request, const PullHeader& header, const Checked& checked, bool waits);
   void rerun(IoState& io, const ParkedPtr& pull);
   void forget(const ParkedPtr& pull);
-  void to_worker(const Caller& caller,
-                 const PullHeader& header,
-                 const Checked& checked,
-                 tenon_queue queue);
+  void to_worker(const Caller& caller, const PullHeader& header, const Checked& checked);
   void answer(const Caller& caller,
               const proto::SubscriptionGroupConfig& group,
               std::int32_t topic_flag,

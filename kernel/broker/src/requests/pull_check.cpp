@@ -1,7 +1,10 @@
 // Whether a pull may be served, and with which filter.
+#include "pull/combined_filters.h"
 #include "requests/pull.h"
 #include "requests/remarks.h"
 #include "tables/limits.h"
+
+#include "tenon/proto/seek.h"
 
 #include <fmt/format.h>
 
@@ -18,6 +21,11 @@ using Code = proto::ResponseCode;
 /// consumers out, but not the tools that list and resend the dead letters.
 bool may_read(const Topic& topic, std::string_view group) noexcept {
   return topic.readable() || (group == "TOOLS_CONSUMER" && topic.name().starts_with(kDlqPrefix));
+}
+
+std::string with_cause(std::string_view remark, const Result<FilterPtr>& filter) {
+  return filter.has_error() ? fmt::format("{} ({})", remark, filter.error().detail)
+                            : std::string(remark);
 }
 
 }  // namespace
@@ -79,6 +87,32 @@ PullProcessor::Checked PullProcessor::check(const IoState& io,
   return out;
 }
 
+PositionCheck::Verdict PullProcessor::check_share(const Caller& caller,
+                                                  const PullHeader& header,
+                                                  const proto::CommandView* request,
+                                                  Checked& checked) const {
+  const GroupQueue queue{header.group, header.topic, header.queue_id};
+  if (!s_.filter_offsets.concerns(queue) ||
+      (request != nullptr && request->field(proto::kSeekField) == "true")) {
+    return {};
+  }
+  const bool has_subscription = (header.sys_flag & PullHeader::kSubscription) != 0;
+  const proto::MessageQueue locked{std::string(header.topic), s_.config.name, header.queue_id};
+  FilterOffsets::Turn turn =
+      s_.filter_offsets.pull(queue,
+                             {.connection = caller.connection->id(),
+                              .offset = header.offset,
+                              .is_new = request != nullptr,
+                              .has_subscription = has_subscription,
+                              .is_ordered = s_.locks.is_locked(header.group, locked)});
+  if (turn.share) {
+    checked.filter = turn.share->filter =
+        matching_all({turn.share->filter, has_subscription ? checked.filter : nullptr});
+    checked.share = std::move(turn.share);
+  }
+  return {.resume = turn.resume, .by_reset = true, .needs_heartbeat = turn.needs_heartbeat};
+}
+
 /// Fills the filter or the error. The expression comes with the request or from the heartbeat.
 void PullProcessor::check_subscription(const PullHeader& header, Checked& out) const {
   const auto fail = [&out](std::int32_t code, std::string remark) {
@@ -99,7 +133,7 @@ void PullProcessor::check_subscription(const PullHeader& header, Checked& out) c
     // Trap: Java filters nothing if an SQL text does not compile here; 23 is right.
     auto filter = s_.filters.compiled(type, text, out.group.get());
     if (filter.has_error()) {
-      fail(Code::kSubscriptionParseFailed, std::string(remark::kParseSubscriptionFailed));
+      fail(Code::kSubscriptionParseFailed, with_cause(remark::kParseSubscriptionFailed, filter));
       return;
     }
     out.filter = std::move(filter).value();
@@ -129,7 +163,8 @@ void PullProcessor::check_subscription(const PullHeader& header, Checked& out) c
   }
   // An expression of a kind that nobody here knows is not called wrong while such kinds are off.
   if (subscription.filter_broken && (s_.config.property_filter || s_.filters.knows(type))) {
-    return fail(Code::kFilterDataNotExist, std::string(remark::kFilterDataNotExist));
+    const auto filter = s_.filters.compiled(type, subscription.data.sub_string, out.group.get());
+    return fail(Code::kFilterDataNotExist, with_cause(remark::kFilterDataNotExist, filter));
   }
   if (refused_type(type)) {
     return;

@@ -60,7 +60,8 @@ bool is_held_up(const Handlers& handlers, std::int32_t code, Role::Lack lack) {
   const HandlerEntry& entry = it->second;
   return lack == Role::Lack::kAccounts
              ? entry.needs != Needs::kNothing
-             : entry.on_replica == OnReplica::kServe &&
+             : (entry.on_replica == OnReplica::kServe ||
+                entry.on_replica == OnReplica::kFollowClient) &&
                    (entry.needs == Needs::kSoundLog || entry.run == Run::kLookup);
 }
 
@@ -161,7 +162,9 @@ PullDeps pull_deps(const Services& s) {
           s.workers,
           s.stats,
           s.interceptors,
-          s.retention.losses()};
+          s.retention.losses(),
+          s.filter_offsets,
+          s.locks};
 }
 
 }  // namespace
@@ -395,8 +398,8 @@ void Router::other(const Request& request, bool) {
     return;
   }
   const Run where = it->second.run;
-  if (where == Run::kInlineIfSmall ? request.command.body.size() > kSmallRequestBytes
-                                   : where != Run::kInline) {
+  const bool quick = where == Run::kInline || (it->second.is_quick && it->second.is_quick(request));
+  if (where == Run::kInlineIfSmall ? request.command.body.size() > kSmallRequestBytes : !quick) {
     to_worker(it->second, request);
     return;
   }

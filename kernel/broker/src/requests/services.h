@@ -3,6 +3,7 @@
 #pragma once
 
 #include "client/consumers.h"
+#include "client/filter_offsets.h"
 #include "client/producers.h"
 #include "client/queue_locks.h"
 #include "feature/features.h"
@@ -50,6 +51,7 @@ struct Services {
   Filters& filters;
   ConsumerFilters& consumer_filters;
   Consumers& consumers;
+  FilterOffsets& filter_offsets;
   Producers& producers;
   QueueLocks& locks;
   PullEngine& pulls;

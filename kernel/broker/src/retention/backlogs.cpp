@@ -21,7 +21,7 @@ std::vector<Backlogs::Queue> Backlogs::queues_of(const std::string& topic) const
   return queues;
 }
 
-void Backlogs::review(std::int64_t expired_ms) {
+void Backlogs::review(std::int64_t expired_ms, const SetAside::Needs& set_aside) {
   expired_ms_ = expired_ms;
   queues_.clear();
   Presences before = std::exchange(presences_, {});
@@ -39,6 +39,9 @@ void Backlogs::review(std::int64_t expired_ms) {
     const std::vector<Reader> readers = readers_.of(topic);
     for (const Reader& reader : readers) {
       claim(reader, queues, before);
+    }
+    for (auto [need, last] = set_aside.equal_range(topic); need != last; ++need) {
+      claim(need->second, queues);
     }
     const bool is_unsubscribed = readers.empty() && !readers_.was_subscribed(topic);
     for (Queue& queue : queues) {
@@ -84,6 +87,15 @@ void Backlogs::claim(const Reader& reader, std::vector<Queue>& queues, const Pre
     if (from < (queue->*kind).from) {
       queue->*kind = {from, reader.group};
     }
+  }
+}
+
+void Backlogs::claim(const SetAside::Need& need, std::vector<Queue>& queues) {
+  const auto queue =
+      std::ranges::find(queues, static_cast<std::uint32_t>(need.queue_id), &Queue::id);
+  if (queue != queues.end()) {
+    Claim& lowest = need.has_members ? queue->wanted : queue->abandoned;
+    lowest = need.from < lowest.from ? Claim{need.from, need.group} : lowest;
   }
 }
 

@@ -9,11 +9,13 @@
 //   pending dead letters         all        unexpired  unexpired, unless a group consumes them
 //   a topic nobody subscribed    unexpired  unexpired  unexpired
 //
+// What is set aside for a filter counts as unread, and as abandoned once that filter has no member.
 // Without keep_unconsumed, "all" is "unexpired" too.
 #pragma once
 
 #include "log/log.h"
 #include "retention/readers.h"
+#include "retention/set_aside.h"
 
 #include "tenon/base/clock.h"
 #include "tenon/broker/config.h"
@@ -67,7 +69,7 @@ class Backlogs {
   /// Reads the offsets and the members. A replica knows no members, so it can only guess what is
   /// abandoned.
   /// @param expired_ms  messages up to this time have expired
-  void review(std::int64_t expired_ms);
+  void review(std::int64_t expired_ms, const SetAside::Needs& set_aside);
   /// What the last review has found, one for each queue.
   std::vector<Backlog> under(Pressure pressure) const;
 
@@ -98,6 +100,7 @@ class Backlogs {
 
   std::vector<Queue> queues_of(const std::string& topic) const;
   void claim(const Reader& reader, std::vector<Queue>& queues, const Presences& before);
+  static void claim(const SetAside::Need& need, std::vector<Queue>& queues);
   bool is_overtaken(const Reader& reader, const Unread& unread) const;
   bool has_abandoned(const Reader& reader, const Unread& unread, const Presences& before);
   bool has_expired(const Queue& queue, std::int64_t offset) const;

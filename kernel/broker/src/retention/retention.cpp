@@ -87,6 +87,7 @@ struct Retention::Round {
 Retention::Retention(const BrokerConfig& config,
                      const Log& log,
                      const Readers& readers,
+                     FilterOffsets& filters,
                      const PullEngine& pulls,
                      const Clock& clock)
     : config_(config.retention),
@@ -94,6 +95,7 @@ Retention::Retention(const BrokerConfig& config,
       clock_(clock),
       hours_(parse_hours(config_.delete_when).value()),
       losses_(log, readers, clock),
+      set_aside_(config, filters, pulls, losses_, clock),
       outlook_(config_, log, clock),
       backlogs_(config, log, readers, pulls, clock),
       consent_(config_, log, clock) {}
@@ -302,7 +304,7 @@ void Retention::clean(Round& round) {
   const tenon_log_bounds bounds = log_.log_bounds();
   const bool is_replica = log_.is_replica();
   LogHold waiting = round.features.lowest();
-  backlogs_.review(round.expired_ms());
+  backlogs_.review(round.expired_ms(), set_aside_.review());
   const std::uint64_t wanted = look_ahead(round, waiting);
   const auto backlogs = backlogs_.under(is_replica ? Pressure::kNone : round.pressure());
   if (!is_replica && !log_.lacks_records() && !log_.doubts().has(Doubt::kTables)) {

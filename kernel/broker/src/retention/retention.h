@@ -7,6 +7,7 @@
 #include "retention/consent.h"
 #include "retention/losses.h"
 #include "retention/outlook.h"
+#include "retention/set_aside.h"
 
 #include "tenon/abi/feature_types.h"
 #include "tenon/base/clock.h"
@@ -48,6 +49,7 @@ class Retention {
   Retention(const BrokerConfig& config,
             const Log& log,
             const Readers& readers,
+            FilterOffsets& filters,
             const PullEngine& pulls,
             const Clock& clock);
 
@@ -70,6 +72,7 @@ class Retention {
   /// From this position on the log is kept beyond its age; TENON_NO_LIMIT if it is not.
   std::uint64_t held_from() const noexcept { return held_from_; }
   Losses& losses() noexcept { return losses_; }
+  const SetAside& set_aside() const noexcept { return set_aside_; }
   const DiskOutlook& outlook() const noexcept { return outlook_; }
 
  private:
@@ -101,6 +104,7 @@ class Retention {
   std::atomic<std::uint64_t> due_at_end_{TENON_NO_LIMIT};
   std::atomic<std::uint64_t> held_from_{TENON_NO_LIMIT};
   Losses losses_;
+  SetAside set_aside_;
   DiskOutlook outlook_;
   std::mutex running_{};  ///< for the rest
   Backlogs backlogs_;

@@ -10,7 +10,8 @@ void note_unmatched(const Readers& readers,
                     tenon_queue queue) {
   Offsets& offsets = readers.offsets;
   const SubscriptionPtr wanted = readers.consumers.pull_view(place.group, place.topic).subscription;
-  if (wanted == nullptr || wanted->filter == nullptr) {
+  if (wanted == nullptr || wanted->filter == nullptr ||
+      readers.consumers.has_mismatch(place.group)) {
     return;
   }
   const std::int64_t committed = offsets.query(place.group, place.topic, place.queue_id);

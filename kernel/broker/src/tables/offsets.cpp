@@ -67,11 +67,12 @@ std::string queues_json(const Offsets::QueueOffsets& queues, bool pretty) {
 }  // namespace
 
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
-  static constexpr std::array<std::string_view, 21> kNames{
-      "#since ",   "#cuts ",    "#ends ",       "#listed ",        "#older ",       "#younger ",
-      "#life ",    "#deleted ", "#reset ",      "#pending ",       "#running ",     "#seen ",
-      "#misread ", "#obeyed ",  "#subscribed ", "#unmatchedFrom ", "#unmatchedTo ", "#counting ",
-      "#counted ", "#lost ",    "#lostAt "};
+  static constexpr std::array<std::string_view, 25> kNames{
+      "#since ",         "#cuts ",        "#ends ",         "#listed ",  "#older ",
+      "#younger ",       "#life ",        "#deleted ",      "#reset ",   "#pending ",
+      "#running ",       "#seen ",        "#misread ",      "#obeyed ",  "#subscribed ",
+      "#unmatchedFrom ", "#unmatchedTo ", "#filter1Owner ", "#filter1 ", "#filter1Since ",
+      "#filter1Until ",  "#counting ",    "#counted ",      "#lost ",    "#lostAt "};
   thread_local std::string key;
   key.assign(kNames.at(static_cast<std::size_t>(kind))).append(topic).append(1, ' ').append(group);
   std::ranges::replace(key, '@', '!');
@@ -190,11 +191,38 @@ void Offsets::erase_with_notes_locked(std::string_view key) {
                           Note::kRunning,
                           Note::kUnmatchedFrom,
                           Note::kUnmatchedTo,
+                          Note::kFilterOwner,
                           Note::kCounted,
                           Note::kLost,
                           Note::kLostAt}) {
     erase_locked(note_key(kind, group, topic));
   }
+  for (const Note kind : {Note::kFilterOffset, Note::kFilterSince, Note::kFilterUntil}) {
+    for (const std::string& one :
+         keys_under_locked(std::string(note_key(kind, group, topic)) + ' ')) {
+      erase_locked(one);
+    }
+  }
+}
+
+std::vector<std::string> Offsets::keys_under_locked(std::string_view prefix) const {
+  std::vector<std::string> keys;
+  for (auto it = note_keys_.lower_bound(prefix); it != note_keys_.end() && it->starts_with(prefix);
+       ++it) {
+    keys.push_back(*it);
+  }
+  return keys;
+}
+
+std::vector<std::string> Offsets::filter_names(std::string_view group,
+                                               std::string_view topic) const {
+  const std::string prefix = std::string(note_key(Note::kFilterOffset, group, topic)) + ' ';
+  const std::scoped_lock lock(keys_mutex_);
+  std::vector<std::string> names = keys_under_locked(prefix);
+  for (std::string& name : names) {
+    name.erase(0, prefix.size());
+  }
+  return names;
 }
 
 /// A record is {"removed": key}, or a table of the offsets that were reset.
@@ -444,11 +472,7 @@ void Offsets::revise_notes(Note kind, Keep keep, const Revise& revise) {
   std::vector<std::string> keys;
   {
     const std::scoped_lock lock(keys_mutex_);
-    for (auto it = note_keys_.lower_bound(prefix);
-         it != note_keys_.end() && it->starts_with(prefix);
-         ++it) {
-      keys.push_back(*it);
-    }
+    keys = keys_under_locked(prefix);
   }
   for (const std::string& key : keys) {
     const std::string_view names = std::string_view(key).substr(prefix.size());

@@ -51,10 +51,14 @@ enum class Note : std::uint8_t {
   kSubscribed,        ///< of a topic: 1 once a consumer has subscribed it
   kUnmatchedFrom,  ///< while this is the offset, the group needs nothing in front of the next note
   kUnmatchedTo,    ///< see retention/unmatched.h
-  kCounting,       ///< of the store: 1 once its losses are counted (retention/losses.h)
-  kCounted,  ///< the group has lost the messages in front of this offset, and not consumed since
-  kLost,     ///< of a group and a topic: how many messages were deleted unconsumed
-  kLostAt    ///< the time of the last of them
+  kFilterOwner,  ///< the CRC of the filter whose offset is the committed one (client/filter_offsets.h)
+  kFilterOffset,  ///< in this and the next two, the group is followed by a blank and a filter's name
+  kFilterSince,
+  kFilterUntil,
+  kCounting,  ///< of the store: 1 once its losses are counted (retention/losses.h)
+  kCounted,   ///< the group has lost the messages in front of this offset, and not consumed since
+  kLost,      ///< of a group and a topic: how many messages were deleted unconsumed
+  kLostAt     ///< the time of the last of them
 };
 /// In memory of this thread, valid until the next call on it.
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic);
@@ -98,6 +102,7 @@ class Offsets {
   void set_note(Note kind, const GroupQueue& of, std::int64_t value, Keep keep);
   void end_notes(std::initializer_list<Note> kinds, const GroupQueue& of);  ///< of all its queues
   bool has_room_for_notes() const;
+  std::vector<std::string> filter_names(std::string_view group, std::string_view topic) const;
   /// Gives each note of a kind the value that `revise` returns; it is called without a lock.
   using Revise = std::function<std::int64_t(const GroupQueue& of, std::int64_t value)>;
   void revise_notes(Note kind, Keep keep, const Revise& revise);
@@ -162,6 +167,7 @@ class Offsets {
   void put_locked(std::string_view key, const QueueOffsets& queues, bool merge);
   void erase_locked(std::string_view key);
   void adopt_locked(const proto::ConsumerOffsetTable& table, bool merge);
+  std::vector<std::string> keys_under_locked(std::string_view prefix) const;  ///< of notes
   void erase_with_notes_locked(std::string_view key);
   void set_note_locked(std::string_view key, std::int32_t queue_id, std::int64_t value, Keep keep);
   std::int64_t next_era(std::int64_t era) const;

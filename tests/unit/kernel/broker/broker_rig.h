@@ -71,7 +71,9 @@ struct Rig {
   CheckPolicy check_policy{};
   NameServers name_servers{config};
   const std::atomic<bool> has_address{true};
-  Retention retention{config, *log, {topics, groups, offsets, consumers}, pulls, clock};
+  FilterOffsets filter_offsets{{*log, topics, groups, offsets, filters, consumers}};
+  Retention retention{
+      config, *log, {topics, groups, offsets, consumers}, filter_offsets, pulls, clock};
   Features features{{config,
                      clock,
                      has_address,
@@ -109,11 +111,11 @@ struct Rig {
   OtherBrokers others{};
   std::function<Result<std::string>(std::string_view)> reload{};
   host::Interceptors interceptors{};
-  Services services{config,    clock,     advertised,  *log,    retention,
-                    topics,    groups,    offsets,     filters, consumer_filters,
-                    consumers, producers, locks,       pulls,   holds,
-                    workers,   stats,     features,    *calls,  live,
-                    role,      reload,    interceptors};
+  Services services{config,    clock,          advertised, *log,        retention,
+                    topics,    groups,         offsets,    filters,     consumer_filters,
+                    consumers, filter_offsets, producers,  locks,       pulls,
+                    holds,     workers,        stats,      features,    *calls,
+                    live,      role,           reload,     interceptors};
 
   std::unique_ptr<Log> open_log() {
     config.store_root = folder.path();
