@@ -176,7 +176,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The members of {{ $labels.consumer_group }} subscribe differently and may miss messages."
+          summary: "The members of {{ $labels.consumer_group }} subscribe differently, so messages can wait."
           runbook: "docs/runbooks/nothing-arrives.md"
 
       - alert: TenonDuplicateClientId

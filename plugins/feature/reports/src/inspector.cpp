@@ -1,6 +1,7 @@
 #include "inspector.h"
 
 #include "tenon/base/text.h"
+#include "tenon/proto/command.h"
 #include "tenon/record/convert.h"
 
 #include <algorithm>
@@ -117,7 +118,10 @@ std::optional<Subscription> Inspector::subscription(std::string_view group,
   if (pairs.empty()) {
     return std::nullopt;
   }
-  return Subscription{pairs["expression"], pairs["type"] == "TAG", pairs["data"]};
+  return Subscription{pairs["expression"],
+                      pairs["type"] == "TAG",
+                      pairs["data"],
+                      proto::parse_long(pairs["set_aside"]).value_or(0)};
 }
 
 bool Inspector::accepts(const GroupQueue& q, const tenon_index_entry& entry) const {

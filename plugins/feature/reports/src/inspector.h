@@ -70,6 +70,7 @@ struct Subscription {
   std::string expression{};
   bool by_tags = true;
   std::string json{};  ///< empty unless it is the present one
+  std::int64_t set_aside = 0;
 };
 
 /// Messages that were deleted before they were consumed.

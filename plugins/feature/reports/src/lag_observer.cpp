@@ -121,6 +121,10 @@ lag::Observation observe(const Inspector& s, std::string_view group, KnownStoreT
     for (std::int32_t id = 0; id < topic->read_queue_count; ++id) {
       of_topic.queues.push_back(queues.observe({group, name, id}));
     }
+    if (topic->message_type == "fifo" &&
+        std::ranges::count(of_topic.queues, lag::Reading::kPop, &lag::ObservedQueue::reading) > 0) {
+      seen.present.unordered_topic = name;
+    }
     if (std::ranges::any_of(of_topic.queues, [](const auto& queue) { return queue.lag > 0; })) {
       observe_retention(s.broker, of_topic);
       seen.present.settled =

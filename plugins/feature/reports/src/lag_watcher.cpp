@@ -209,6 +209,9 @@ Result<Reply> LagWatcher::facts_of_one(const Inspector& s, const Request& reques
     for (DeletedRow& row : s.deleted(group)) {
       deleted.push_back({std::move(row.topic), row.messages, row.last_ms});
     }
+    for (const std::string& topic : s.names(TENON_NAMES_COMMITTED_TOPICS, group)) {
+      facts->set_aside += s.subscription(group, topic).value_or(Subscription()).set_aside;
+    }
   }
   write_facts_or_null(out, facts);
   return Reply{.body = std::move(body)};

@@ -141,8 +141,10 @@ void merge(Facts& all, const Facts& more) {
   all.broadcasts = all.broadcasts || more.broadcasts;
   all.mismatch = all.mismatch || more.mismatch;
   all.duplicate_id = all.duplicate_id.empty() ? more.duplicate_id : all.duplicate_id;
+  all.unordered_topic = all.unordered_topic.empty() ? more.unordered_topic : all.unordered_topic;
   all.delivered = capped_sum(all.delivered, more.delivered);
   all.retried = capped_sum(all.retried, more.retried);
+  all.set_aside = capped_sum(all.set_aside, more.set_aside);
   merge_standstill(all.stuck, more.stuck);
   merge_standstill(all.unacked, more.unacked);
   merge_standstill(all.unread, more.unread);
@@ -175,7 +177,11 @@ void write_facts(proto::JsonWriter& out, const Facts& facts) {
   out.member("members", facts.members).member("disabled", facts.disabled);
   out.member("broadcasts", facts.broadcasts).member("mismatch", facts.mismatch);
   out.member("duplicate_id", facts.duplicate_id);
+  if (!facts.unordered_topic.empty()) {
+    out.member("unordered_topic", facts.unordered_topic);
+  }
   out.member("delivered", facts.delivered).member("retried", facts.retried);
+  out.member("set_aside", facts.set_aside);
   write_standstill(out, "stuck", facts.stuck);
   write_standstill(out, "unacked", facts.unacked);
   write_standstill(out, "unread", facts.unread);
@@ -197,11 +203,13 @@ Facts facts_in(const proto::JsonNode& node) {
               .broadcasts = node["broadcasts"].boolean() == true,
               .mismatch = node["mismatch"].boolean() == true,
               .duplicate_id = std::string(node["duplicate_id"].string()),
+              .unordered_topic = std::string(node["unordered_topic"].string()),
               .delivered = figure_in(node["delivered"]),
               .retried = figure_in(node["retried"]),
               .stuck = standstill_in(node["stuck"]),
               .unacked = standstill_in(node["unacked"]),
               .unread = standstill_in(node["unread"])};
+  facts.set_aside = figure_in(node["set_aside"]);
   for (std::size_t i = 0; i < node["topics"].size(); ++i) {
     facts.topics.push_back(topic_facts_in(node["topics"].at(i)));
   }

@@ -147,8 +147,8 @@ Wording word_cause(const Diagnosis& d, std::string_view group) {
               "Start a member. If one runs, check its name server and its rights."};
     case Verdict::kSubscriptionsDiffer:
       return {
-          "Subscriptions differ: the members subscribe differently, so one can skip messages "
-          "that another wants.",
+          "Subscriptions differ: the members subscribe differently, so a message can wait until "
+          "a member that wants it has its queue.",
           "Give all members the same subscriptions, or give each its own consumer group."};
     case Verdict::kDuplicateClientId:
       return {fmt::format("Duplicate client id: several members have the client id {}, so they "
@@ -249,9 +249,20 @@ Wording wording_of(const Diagnosis& diagnosis, std::string_view group, std::stri
                                 diagnosis.facts.uncounted_broker.empty() ? "" : "at least ",
                                 diagnosis.deleted);
   }
+  if (diagnosis.facts.set_aside > 0) {
+    wording.text += fmt::format(" At least {} of its messages are set aside for another filter.",
+                                diagnosis.facts.set_aside);
+  }
   if (const auto& t = diagnosis.unmatched) {
     wording.text += fmt::format(
         " Its filter has matched none of the last {} messages of {}.", *t->unmatched, t->topic);
+  }
+  if (const std::string& topic = diagnosis.facts.unordered_topic; !topic.empty()) {
+    wording.text += fmt::format(
+        " It is no FIFO consumer group, so it can get the messages of the FIFO topic {} out of "
+        "order.",
+        topic);
+    wording.commands.push_back(with_name("group set", group, "--fifo"));
   }
   for (std::string& command : wording.commands) {
     command = fmt::format("{} {}", tool, command);
@@ -270,6 +281,8 @@ void write_diagnosis(proto::JsonWriter& out, const Diagnosis& diagnosis, const W
   out.end_array().member("window_ms", f.window_ms).member("lag", diagnosis.lag);
   out.member("members", f.members).member("delivered", f.delivered).member("retried", f.retried);
   out.member("duplicate_client_id", f.duplicate_id).member("silent_broker", f.silent_broker);
+  out.member("set_aside", f.set_aside);
+  out.member("unordered_topic", f.unordered_topic);
   write_details(out, diagnosis);
   write_losses(out, diagnosis);
   out.end_object();

@@ -95,7 +95,7 @@ const CAUSES = {
     tr("Start a member. If one runs, check its name server and its rights."),
   ],
   subscriptions_differ: () => [
-    tr("Subscriptions differ: the members subscribe differently, so one can skip messages that another wants."),
+    tr("Subscriptions differ: the members subscribe differently, so a message can wait until a member that wants it has its queue."),
     tr("Give all members the same subscriptions, or give each its own consumer group."),
   ],
   duplicate_client_id: (d) => [
@@ -130,6 +130,9 @@ function deletedText({ messages, topics }) {
 const unmatchedText = ({ messages, topic }) =>
   tr("Its filter has matched none of the last {0} messages of {1}.", f.count(messages), topic);
 
+const unorderedText = (topic) =>
+  tr("It is no FIFO consumer group, so it can get the messages of the FIFO topic {0} out of order.", topic);
+
 const joined = (...parts) => parts.flat().filter(Boolean).join(" ");
 
 /** Each part is refreshed by itself, so that a selected command stays selected while the times change. */
@@ -146,7 +149,9 @@ export class DiagnosisNotice {
     const more = [
       d.abandonment && abandonmentText(d.abandonment),
       hasLost && deletedText(d.deleted),
+      d.set_aside > 0 && tr("At least {0} of its messages are set aside for another filter.", f.count(d.set_aside)),
       d.unmatched && unmatchedText(d.unmatched),
+      d.unordered_topic && unorderedText(d.unordered_topic),
     ];
     const tone = VERDICTS[d.verdict][1];
     const contents = [

@@ -89,7 +89,7 @@ function problems({ brokers, mismatched_groups: mismatched, groups_with_duplicat
         "warn",
         tr("The members of "),
         link(f.plural(mismatched, tr("consumer group")), "groups"),
-        tr(" subscribe differently and may miss messages."),
+        tr(" subscribe differently, so messages can wait."),
       ),
     duplicated > 0 &&
       notice(

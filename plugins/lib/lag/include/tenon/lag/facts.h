@@ -56,6 +56,8 @@ struct Facts {
   bool broadcasts = false;
   bool mismatch = false;
   std::string duplicate_id{};
+  std::string
+      unordered_topic{};       ///< a FIFO topic that it pops, though it is no FIFO consumer group
   std::int64_t delivered = 0;  ///< within the window
   std::int64_t retried = 0;    ///< of those
   Standstill stuck{};          ///< a member has the message, and others wait behind it
@@ -64,6 +66,7 @@ struct Facts {
   std::vector<TopicFacts> topics{};
   std::optional<std::vector<Deleted>> deleted{};  ///< absent if no master has told
   std::string uncounted_broker{};                 ///< a broker group whose share of that is lacking
+  std::int64_t set_aside = 0;  ///< messages that wait for a member with another filter, at least
 };
 
 /// Adds the facts of another broker group.
