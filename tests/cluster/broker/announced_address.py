@@ -69,7 +69,7 @@ def broker_conf(ctx):
 
 @case("name-servers")
 def name_servers(ctx):
-    """They come and go by request and by reload, on a master and its replica. A restart goes by the file."""
+    """They come and go by request and by reload, on a master and its replica. A restart changes nothing."""
     pair = Pair(ctx, "async").join()
     first, second, third = pair.namesrv, NameServer(ctx).start(), NameServer(ctx).start()
     members = {0: pair.master.address, 1: pair.slave.address}
@@ -92,7 +92,8 @@ def name_servers(ctx):
     done(update(pair.slave, f"namesrvAddr={third.address}"))
     pair.slave.stop()
     pair.slave.start()
-    wait_for("the file's name servers", lambda: len(route_of(second)) == 2)
+    wait_for("the requested name server", lambda: len(route_of(third)) == 2)
+    assert len(route_of(second)) == 1
     assert "all name servers are new" not in pair.slave.output()
 
 

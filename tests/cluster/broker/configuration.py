@@ -551,11 +551,8 @@ def reload_broker(ctx):
     assert broker.call(remoting.UPDATE_CONFIG, body=b"traceOn=true").code == 0
     broker.conf(base + "brokerPermission=4\ntraceOn=false\n")
     log = hang_up(broker)
-    assert (
-        "applied=broker.permission,send.message_max_bytes,txn_check.options.max_checks " in log
-        and "traceOn=true, which wins" in log
-    ), log
-    assert (settings(broker)["maxMessageSize"], settings(broker)["traceOn"]) == ("4194304", "true")
+    assert "applied=broker.permission,broker.trace_on,send.message_max_bytes,txn_check.options.max_checks " in log, log
+    assert (settings(broker)["maxMessageSize"], settings(broker)["traceOn"]) == ("4194304", "false")
     with namesrv.client() as c:
         wait_for("the route is read-only", lambda: (c.route("T") or {}).get("queueDatas", [{}])[0].get("perm") == 4)
 

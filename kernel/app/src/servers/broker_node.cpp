@@ -17,10 +17,10 @@ namespace tenon::app {
 
 BrokerNode::BrokerNode(BrokerProgram program, ReadProgram read, LogScope& log)
     : program_(std::move(program)),
+      read_(std::move(read)),
       watchdog_(program_.log.file),
       registry_(host::PluginRegistry::create(program_.plugins.options(TENON_SIDE_BROKER))),
-      reloader_(list_keys(program_),
-                [source = std::move(read)] { return candidate_of(source()); }) {
+      reloader_(list_keys(program_), [this] { return candidate_of(read_()); }) {
   reloader_.add([this](const Candidate& fresh, const std::string& path) {
     return change_setting(fresh, path);
   });
@@ -55,6 +55,17 @@ Result<> BrokerNode::change_setting(const Candidate& fresh, const std::string& p
   return broker_->change_setting(std::string(key->second.info.rocketmq), key->second.value);
 }
 
+/// The file may have an edit that no reload has applied yet. That is earlier than this change too.
+std::map<std::string, std::string> BrokerNode::note_overridden(std::span<const std::string> names) {
+  if (started_.load()) {
+    if (const auto fresh = read_()) {
+      const KeyList keys = list_keys(fresh.value());
+      return reloader_.pass_over(names, &keys);
+    }
+  }
+  return reloader_.pass_over(names, nullptr);
+}
+
 Result<std::unique_ptr<BrokerNode>> BrokerNode::start(BrokerProgram program,
                                                       ReadProgram read,
                                                       LogScope& log,
@@ -87,6 +98,7 @@ Result<std::unique_ptr<BrokerNode>> BrokerNode::start(BrokerProgram program,
     self->reloader_.add_findings(out);
     find_descriptor_shortage(out);
   };
+  hooks.overridden = [self = node.get()](auto names) { return self->note_overridden(names); };
   hooks.reload = [self = node.get()](std::string_view slot) -> Result<std::string> {
     if (!self->started_.load()) {
       return Error{Errc::kNotReady, "the broker is still starting"};

@@ -13,7 +13,9 @@
 
 #include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
+#include <span>
 #include <string>
 
 namespace tenon::app {
@@ -39,8 +41,10 @@ class BrokerNode {
 
   void add_table(const std::string& name, broker::PluginKind kind);
   Result<> change_setting(const Candidate& fresh, const std::string& path);
+  std::map<std::string, std::string> note_overridden(std::span<const std::string> names);
 
   BrokerProgram program_;
+  const ReadProgram read_;
   host::Watchdog watchdog_;
   std::unique_ptr<host::PluginRegistry> registry_;
   Reloader reloader_;

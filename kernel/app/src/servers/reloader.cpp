@@ -149,6 +149,22 @@ void Reloader::add_findings(std::vector<Finding>& out) const {
   }
 }
 
+std::map<std::string, std::string> Reloader::pass_over(std::span<const std::string> names,
+                                                       const KeyList* fresh) {
+  const std::scoped_lock lock(mutex_);
+  std::map<std::string, std::string> values;
+  for (auto& [path, key] : running_.keys) {
+    if (std::ranges::find(names, key.info.rocketmq) == names.end()) {
+      continue;
+    }
+    if (fresh != nullptr && fresh->keys.contains(path)) {
+      key = fresh->keys.at(path);
+    }
+    values.emplace(key.info.rocketmq, key.value);
+  }
+  return values;
+}
+
 void Reloader::reload_on_hangup(StopSignal& stop) {
   stop.on_hangup([this] { static_cast<void>(reload()); });  // the outcome is in the log
 }

@@ -80,6 +80,11 @@ class Reloader {
   /// @param slot  only this table of plug-ins, "*" for all of them; empty: the whole configuration
   /// @return an error if the configuration has problems; nothing has changed then
   Result<ReloadReport> reload(std::string_view slot = {});
+  /// Lets the next reload pass over what has been edited so far in the keys with these names of
+  /// RocketMQ's. @param fresh  the configuration as it is now; null if that is not known
+  /// @return the values of those keys, by these names
+  std::map<std::string, std::string> pass_over(std::span<const std::string> names,
+                                               const KeyList* fresh);
   /// This object must outlive every wait() of `stop`.
   void reload_on_hangup(StopSignal& stop);
   /// Appends each failure that no later reload has mended, and those of the program's TLS files. It

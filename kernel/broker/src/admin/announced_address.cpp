@@ -19,10 +19,7 @@ void AnnouncedAddress::add_name_servers_to(LiveConfig& live) {
             .set =
                 [this](std::string_view text) {
                   config_.live_addresses.set_name_servers(split_name_servers(text));
-                  std::unique_lock lock(mutex_);
-                  Registrar* const registrar = registrar_;
-                  lock.unlock();
-                  if (registrar != nullptr) {
+                  if (Registrar* const registrar = attached()) {
                     registrar->follow_name_servers();
                   }
                   return true;
@@ -36,8 +33,26 @@ void AnnouncedAddress::add_name_servers_to(LiveConfig& live) {
                           std::ranges::all_of(names, is_host_port));
                 },
             .rule = "must be host:port of 1 to 64 name servers, with semicolons between them",
-            .stored = false,
-            .reloaded = true});
+            .trial = [this](std::string_view text) { return try_name_servers(text); }});
+}
+
+Registrar* AnnouncedAddress::attached() {
+  const std::scoped_lock lock(mutex_);
+  return registrar_;
+}
+
+/// With a mistyped list, the broker would leave all routes at once.
+std::string AnnouncedAddress::try_name_servers(std::string_view text) {
+  const std::vector<std::string> names = split_name_servers(text);
+  if (names == config_.name_servers()) {
+    return {};
+  }
+  Registrar* const registrar = attached();
+  if (registrar == nullptr) {
+    return "the broker is still starting";
+  }
+  const Result<> found = registrar->find_name_server(names);
+  return found ? "" : found.error().detail;
 }
 
 void AnnouncedAddress::add_to(LiveConfig& live,
@@ -109,7 +124,7 @@ void AnnouncedAddress::change(std::string& member, std::string value) {
   if (Registrar* const registrar = registrar_) {
     registrar->announce_address(address_);
     lock.unlock();
-    registrar->register_and_wait();
+    registrar->follow_name_servers();
   }
 }
 

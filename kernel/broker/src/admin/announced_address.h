@@ -1,5 +1,5 @@
-// The addresses that updateBrokerConfig changes. None is stored: the next start may have another mapped
-// port, and stored name servers would outlast the machines that they name.
+// The addresses that updateBrokerConfig changes. The broker's own is not stored, because the next start
+// may have another mapped port.
 #pragma once
 
 #include "admin/live_config.h"
@@ -26,6 +26,8 @@ class AnnouncedAddress {
   void attach(Registrar& registrar);
 
  private:
+  Registrar* attached();
+  std::string try_name_servers(std::string_view text);
   std::string read(const std::string& member);
   void change(std::string& member, std::string value);
 

@@ -6,7 +6,6 @@
 #include "tenon/base/check.h"
 #include "tenon/base/json_file.h"
 #include "tenon/base/log.h"
-#include "tenon/base/properties.h"
 #include "tenon/base/similar.h"
 #include "tenon/base/text.h"
 #include "tenon/broker/keys.h"
@@ -110,6 +109,22 @@ void mark_settings(const std::filesystem::path& store_root, std::string_view tex
   }
 }
 
+void log_superseded(std::string_view name, std::string_view earlier, std::string_view value) {
+  log_info("broker",
+           "an edit of the configuration replaces a setting changed earlier name={} value=\"{}\" "
+           "was=\"{}\"",
+           name,
+           value,
+           earlier);
+}
+
+/// A line that an edit has replaced may stay, because the next start finds the same edit.
+void warn_if_unsaved(const Result<>& saved) {
+  if (!saved) {
+    log_warn("broker", "the changed settings are not updated reason=\"{}\"", saved.error().detail);
+  }
+}
+
 /// Whether a message can last longer with `value` than with `other`.
 bool keeps_longer(std::string_view name, const std::string& value, const std::string& other) {
   if (name == "cleanFileForciblyEnable") {
@@ -124,14 +139,6 @@ bool keeps_longer(std::string_view name, const std::string& value, const std::st
 }
 
 }  // namespace
-
-std::map<std::string, std::string> parse_properties(std::string_view text) {
-  std::map<std::string, std::string> out;
-  for (Property& property : parse_java_properties(text)) {
-    out.insert_or_assign(std::move(property.name), std::move(property.value));
-  }
-  return out;
-}
 
 class LiveConfig::LiveKeys final : public KeyVisitor {
  public:
@@ -168,9 +175,10 @@ class LiveConfig::LiveKeys final : public KeyVisitor {
   LiveConfig& owner_;
 };
 
-LiveConfig::LiveConfig(BrokerConfig& config, const Clock& clock)
+LiveConfig::LiveConfig(BrokerConfig& config, const Clock& clock, Overridden overridden)
     : config_(config),
       clock_(clock),
+      overridden_(std::move(overridden)),
       file_(config.store_root / "config" / "broker.properties") {
   version_.timestamp = clock.wall_ms();
   LiveKeys keys(*this);
@@ -274,63 +282,128 @@ std::string LiveConfig::objection(const std::string& name, const std::string& va
       name);
 }
 
-Result<> LiveConfig::load() {
-  // Not the backup: who empties or removes the file wants the configuration file's values. But a missing
-  // file may be an accident, so the settings that keep messages longer come back.
-  auto text = read_text_file(file_);
-  if (const auto marked = read_text_file(config_.store_root / kSettingsMark);
-      marked && !text && text.error().code == Errc::kNotFound) {
-    std::string kept;
-    for (const auto& [name, value] : parse_properties(marked.value())) {
-      if (keys_.contains(name) && keeps_longer(name, value, keys_.at(name).get())) {
-        kept += fmt::format("{}={}\n", name, value);
-      }
-    }
-    const auto saved = save_json_file(file_, kept);
-    log_warn("broker",
-             "the changed settings were missing, and only those that keep messages longer are "
-             "restored file={} written={}",
-             file_.string(),
-             saved.has_value());
-    text = std::move(kept);
-  }
-  if (text.has_error()) {
-    return text.error().code == Errc::kNotFound ? Result<>(ok()) : text.error();
-  }
-  mark_settings(config_.store_root, text.value());
-  const std::scoped_lock lock(mutex_);
-  for (const auto& [name, value] : parse_properties(text.value())) {
-    if (only_tunes_java(name)) {
-      continue;
-    }
-    std::string reason = objection(name, value);
-    if (reason.empty() && !keys_.at(name).set) {
-      continue;
-    }
-    if (reason.empty() && !keys_.at(name).set(value)) {
-      reason = fmt::format("{} cannot be '{}'", name, excerpt(value));
-    }
-    if (!reason.empty()) {
-      log_warn("broker",
-               "a setting changed earlier does not apply; correct or remove its line file={} "
-               "reason=\"{}\"",
-               file_.string(),
-               reason);
-      continue;
-    }
-    log_info("broker",
-             "a setting changed earlier applies file={} name={} value=\"{}\"",
-             file_.string(),
-             name,
-             value);
-    changed_.insert_or_assign(name, keys_.at(name).get());
+Result<> LiveConfig::try_out(const std::string& name, const std::string& value) const {
+  const Key& key = keys_.at(name);
+  if (const std::string why = key.trial ? key.trial(value) : ""; !why.empty()) {
+    return Error{Errc::kInvalid, fmt::format("{} cannot be '{}': {}", name, excerpt(value), why)};
   }
   return ok();
 }
 
-Result<> LiveConfig::apply_locked(const std::map<std::string, std::string>& wanted) {
-  std::map<std::string, std::string> before;
-  std::map<std::string, std::string> changed = changed_;
+LiveConfig::Values LiveConfig::configured(const Values& wanted) const {
+  std::vector<std::string> names;
+  for (const auto& [name, value] : wanted) {
+    if (keys_.at(name).stored) {
+      names.push_back(name);
+    }
+  }
+  const Values known = overridden_ && !names.empty() ? overridden_(names) : Values{};
+  Values out;
+  for (const std::string& name : names) {
+    out[name] = known.contains(name) ? trim_blanks(known.at(name)) : "";
+  }
+  return out;
+}
+
+Result<> LiveConfig::save(const Overrides& overrides) const {
+  const std::string text = encode_overrides(overrides);
+  TENON_TRY(save_json_file(file_, text));
+  mark_settings(config_.store_root, text);
+  return ok();
+}
+
+void LiveConfig::count_change() {
+  const std::scoped_lock lock(version_mutex_);
+  ++version_.counter;
+  version_.timestamp = clock_.wall_ms();
+}
+
+/// Not the backup: who empties or removes the file wants the configuration file's values. But a missing
+/// file may be an accident, so the settings that keep messages longer come back.
+Result<Overrides> LiveConfig::read_overrides() {
+  const auto text = read_text_file(file_);
+  if (text) {
+    mark_settings(config_.store_root, text.value());
+    return decode_overrides(text.value());
+  }
+  if (text.error().code != Errc::kNotFound) {
+    return text.error();
+  }
+  const auto marked = read_text_file(config_.store_root / kSettingsMark);
+  if (!marked) {
+    return Overrides{};
+  }
+  Overrides kept = decode_overrides(marked.value());
+  std::erase_if(kept, [this](const auto& entry) {
+    const auto key = keys_.find(entry.first);
+    return key == keys_.end() || !keeps_longer(entry.first, entry.second.value, key->second.get());
+  });
+  log_warn("broker",
+           "the changed settings were missing, and only those that keep messages longer are "
+           "restored file={} written={}",
+           file_.string(),
+           save(kept).has_value());
+  return kept;
+}
+
+/// @return whether the setting has changed to it
+bool LiveConfig::apply_stored(const std::string& name, const std::string& value) {
+  if (only_tunes_java(name)) {
+    return false;
+  }
+  std::string reason = objection(name, value);
+  if (reason.empty() && !keys_.at(name).set) {
+    return false;
+  }
+  if (reason.empty() && !keys_.at(name).set(value)) {
+    reason = fmt::format("{} cannot be '{}'", name, excerpt(value));
+  }
+  if (!reason.empty()) {
+    log_warn("broker",
+             "a setting changed earlier does not apply; correct or remove its line file={} "
+             "reason=\"{}\"",
+             file_.string(),
+             reason);
+    return false;
+  }
+  log_info("broker",
+           "a setting changed earlier applies file={} name={} value=\"{}\"",
+           file_.string(),
+           name,
+           value);
+  return true;
+}
+
+Result<> LiveConfig::load() {
+  TENON_TRY(const Overrides stored, read_overrides());
+  Values settable;
+  for (const auto& [name, one] : stored) {
+    if (keys_.contains(name) && keys_.at(name).set) {
+      settable.emplace(name, one.value);
+    }
+  }
+  Overrides current = stored;
+  for (const auto& [name, value] : configured(settable)) {
+    if (std::exchange(current.at(name).configured, value).value_or(value) != value) {
+      log_superseded(name, current.at(name).value, value);
+      current.erase(name);
+    }
+  }
+  if (current != stored) {
+    warn_if_unsaved(save(current));
+  }
+  const std::scoped_lock lock(mutex_);
+  for (const auto& [name, one] : current) {
+    if (apply_stored(name, one.value)) {
+      changed_[name] = {.value = keys_.at(name).get(), .configured = one.configured};
+    }
+  }
+  return ok();
+}
+
+Result<> LiveConfig::apply_locked(const Values& wanted, const Values& in_configuration) {
+  Values before;
+  Overrides changed = changed_;
   const auto apply = [&]() -> Result<> {
     for (const auto& [name, value] : wanted) {
       const Key& key = keys_.at(name);
@@ -342,17 +415,10 @@ Result<> LiveConfig::apply_locked(const std::map<std::string, std::string>& want
                 "{} cannot be '{}'; it is '{}' now", name, excerpt(value), before.at(name))};
       }
       if (key.stored) {
-        changed.insert_or_assign(name, key.get());
+        changed[name] = {.value = key.get(), .configured = in_configuration.at(name)};
       }
     }
-    std::string text =
-        "# Changed while the broker ran (updateBrokerConfig); wins over the configuration file.\n";
-    for (const auto& [name, value] : changed) {
-      text += fmt::format("{}={}\n", name, value);
-    }
-    TENON_TRY(save_json_file(file_, text));
-    mark_settings(config_.store_root, text);
-    return ok();
+    return save(changed);
   };
   if (auto applied = apply(); applied.has_error()) {
     for (const auto& [name, value] : before) {
@@ -361,8 +427,7 @@ Result<> LiveConfig::apply_locked(const std::map<std::string, std::string>& want
     return applied;
   }
   changed_ = std::move(changed);
-  ++version_.counter;
-  version_.timestamp = clock_.wall_ms();
+  count_change();
   for (const auto& [name, value] : before) {
     log_info("broker",
              "setting changed name={} value=\"{}\" was=\"{}\"",
@@ -377,7 +442,7 @@ Result<LiveConfig::Update> LiveConfig::update(std::string_view properties) {
   constexpr std::size_t kObjectionsBytes = 2048;
   TENON_TRY(check_length("the list of settings", properties, limit::kSettingsBytes));
   Update out;
-  std::map<std::string, std::string> wanted;
+  Values wanted;
   std::string objections;
   for (const auto& [name, value] : parse_properties(properties)) {
     if (std::find(kBlackList.begin(), kBlackList.end(), name) != kBlackList.end()) {
@@ -398,26 +463,38 @@ Result<LiveConfig::Update> LiveConfig::update(std::string_view properties) {
     return Error{Errc::kInvalid, objections + "nothing was changed"};
   }
   if (!wanted.empty()) {
+    for (const auto& [name, value] : wanted) {
+      if (const Result<> tried = try_out(name, value); !tried) {
+        return Error{Errc::kInvalid, tried.error().detail + "; nothing was changed"};
+      }
+    }
+    const Values in_configuration = configured(wanted);
     const std::scoped_lock lock(mutex_);
-    TENON_TRY(apply_locked(wanted));
+    TENON_TRY(apply_locked(wanted, in_configuration));
   }
   out.permission_changed = wanted.contains("brokerPermission");
   return out;
 }
 
 Result<> LiveConfig::change_configured(const std::string& name, const std::string& value) {
-  const std::scoped_lock lock(mutex_);
-  if (const auto own = changed_.find(name); own != changed_.end() && own->second != value) {
-    return Error{Errc::kConflict,
-                 fmt::format("{} has {}={}, which wins", file_.string(), name, own->second)};
-  }
+  const auto needs_restart = [] { return Error{Errc::kUnsupported, "needs a restart"}; };
   const auto key = keys_.find(name);
-  if (key == keys_.end() || !key->second.set || !key->second.reloaded ||
-      !objection(name, value).empty() || !key->second.set(value)) {
-    return Error{Errc::kUnsupported, "needs a restart"};
+  if (key == keys_.end() || !key->second.set || !key->second.stored ||
+      !objection(name, value).empty()) {
+    return needs_restart();
   }
-  ++version_.counter;
-  version_.timestamp = clock_.wall_ms();
+  TENON_TRY(try_out(name, value));
+  const std::scoped_lock lock(mutex_);
+  if (!key->second.set(value)) {
+    return needs_restart();
+  }
+  count_change();
+  const auto earlier = changed_.extract(name);
+  if (earlier.empty()) {
+    return ok();
+  }
+  log_superseded(name, earlier.mapped().value, value);
+  warn_if_unsaved(save(changed_));
   return ok();
 }
 
@@ -430,7 +507,7 @@ std::string LiveConfig::text() const {
 }
 
 proto::DataVersion LiveConfig::version() const {
-  const std::scoped_lock lock(mutex_);
+  const std::scoped_lock lock(version_mutex_);
   return version_;
 }
 

@@ -1,7 +1,9 @@
 // Settings that administrators read and change while the broker runs (spec: broker §2.7). What was
-// changed is kept in <store_root>/config/broker.properties and wins over the configuration file at
-// the next start; removing a line there goes back to the file.
+// changed is kept in <store_root>/config/broker.properties. Between such a change and an edit of the
+// same key in the configuration, the later one wins.
 #pragma once
+
+#include "admin/overrides.h"
 
 #include "tenon/base/clock.h"
 #include "tenon/base/result.h"
@@ -12,6 +14,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,7 +24,11 @@ namespace tenon::broker {
 /// Thread: any.
 class LiveConfig {
  public:
-  LiveConfig(BrokerConfig& config, const Clock& clock);
+  using Values = std::map<std::string, std::string>;
+  using Overridden = std::function<Values(std::span<const std::string>)>;
+
+  /// @param overridden  as in BrokerHooks
+  LiveConfig(BrokerConfig& config, const Clock& clock, Overridden overridden = {});
 
   /// Applies what was changed in earlier runs. Thread: start, before anybody else reads the
   /// settings. @return kIo, kCorrupt; a line that cannot be applied is logged only
@@ -32,12 +39,12 @@ class LiveConfig {
     bool permission_changed = false;            ///< of the broker: name servers must hear of it
     std::vector<std::string> without_effect{};  ///< names that tune only a Java broker
   };
-  /// Applies all settings or none. Blocks on the disk.
+  /// Applies all settings or none. Blocks on the disk, and on a key's trial.
   /// @param properties  `name=value` lines with RocketMQ's names
   /// @return kInvalid with each name that is rejected and why; kLimit; kIo
   Result<Update> update(std::string_view properties);
 
-  /// See Broker::change_setting(). Nothing is stored.
+  /// See Broker::change_setting(). It ends an administrator's change of that setting.
   Result<> change_configured(const std::string& name, const std::string& value);
 
   /// Adds a setting of another component. Before load().
@@ -51,10 +58,11 @@ class LiveConfig {
     /// Whether set() would take the value; empty: only set() can tell.
     std::function<bool(std::string_view)> fits{};
     std::string rule{};  ///< said of a value that is rejected
-    bool stored = true;  ///< false: a change ends with the process
+    bool stored = true;  ///< false: a change ends with the process, and a reload makes none
     /// Why the value cannot change at present. Empty, or no function: it can.
     std::function<std::string()> obstacle{};
-    bool reloaded = stored;  ///< whether a reload of the configuration file changes it
+    /// Why a new value that fits would not work; empty if it would. May block, and runs without a lock.
+    std::function<std::string(std::string_view)> trial{};
   };
   void add(std::string name, Key key) { keys_.insert_or_assign(std::move(name), std::move(key)); }
 
@@ -72,19 +80,25 @@ class LiveConfig {
   void add_unsupported(std::string name, const std::string& value, std::string_view feature);
   /// @return why the setting is rejected; empty if it is not
   std::string objection(const std::string& name, const std::string& value) const;
-  Result<> apply_locked(const std::map<std::string, std::string>& wanted);
+  Result<> try_out(const std::string& name, const std::string& value) const;
+  /// What the configuration has for those of the names that are stored. Not under a lock.
+  Values configured(const Values& wanted) const;
+  Result<Overrides> read_overrides();
+  bool apply_stored(const std::string& name, const std::string& value);
+  Result<> save(const Overrides& overrides) const;
+  Result<> apply_locked(const Values& wanted, const Values& in_configuration);
+  void count_change();
   void add_fixed_keys();
 
   BrokerConfig& config_;
   const Clock& clock_;
+  const Overridden overridden_;
   std::filesystem::path file_;
   std::map<std::string, Key, std::less<>> keys_{};
-  mutable std::mutex mutex_{};  ///< changed_, version_
-  std::map<std::string, std::string> changed_{};
+  std::mutex mutex_{};  ///< guards changed_, and is held while settings change
+  Overrides changed_{};
+  mutable std::mutex version_mutex_{};  ///< so that no reader waits for a change
   proto::DataVersion version_{};
 };
-
-/// The last value of each name in Java's properties text. Thread: any.
-std::map<std::string, std::string> parse_properties(std::string_view text);
 
 }  // namespace tenon::broker

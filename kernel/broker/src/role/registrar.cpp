@@ -12,6 +12,9 @@
 #include "tenon/proto/limits.h"
 #include "tenon/proto/registration.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
@@ -32,6 +35,9 @@ constexpr std::chrono::milliseconds kLookUpWait{1'000};
 constexpr std::chrono::milliseconds kLookUpPeriod{5'000};
 constexpr std::chrono::milliseconds kRejectedPause{3'000};
 constexpr std::chrono::milliseconds kLateResponse{3'000};
+/// With kLookUpWait, these end a change of the name servers before mqadmin's 5 s are over.
+constexpr std::chrono::milliseconds kTrialTimeout{2'500};
+constexpr std::chrono::milliseconds kStragglerWait{1'000};
 /// Topics in one registration: under a megabyte, and within the frame limit with the longest names.
 constexpr std::size_t kTopicsPerRegistration = 4096;
 
@@ -147,6 +153,14 @@ struct Registrar::Link final : net::ConnectionHandler {
     whole = probe = due = fresh = true;
     not_before = std::max(not_before, began + kReconnectPause);
     owner.changed_.notify_all();
+  }
+
+  /// Whether the registration with that ticket is over, or need not be waited for.
+  bool has_settled(std::uint64_t ticket) const {
+    return served >= ticket || outcome == Outcome::kUnreachable;
+  }
+  bool has_taken(std::uint64_t ticket) const {
+    return served >= ticket && outcome == Outcome::kTaken;
   }
 
   Registrar& owner;
@@ -265,10 +279,65 @@ void Registrar::follow_name_servers() {
   if (const std::scoped_lock lock(mutex_); running_) {
     add_links(addresses);
   }
-  register_and_wait();
+  register_with(addresses);
   if (retire_links(addresses)) {
     refresh();  // a server whose name has changed forgets this broker with the old connection
   }
+}
+
+void Registrar::register_with(const std::vector<std::string>& addresses) {
+  std::unique_lock lock(mutex_);
+  const std::uint64_t ticket = ask_all();
+  const auto wanted = [&](const auto& link) {
+    return std::ranges::find(addresses, link->address) != addresses.end();
+  };
+  const auto all_settled = [&] {
+    return !running_ || std::ranges::all_of(links_, [&](const auto& link) {
+      return !wanted(link) || link->has_settled(ticket);
+    });
+  };
+  const auto one_took = [&] {
+    return std::ranges::any_of(
+        links_, [&](const auto& link) { return wanted(link) && link->has_taken(ticket); });
+  };
+  changed_.wait_for(lock, std::chrono::milliseconds(config_.register_timeout_ms), [&] {
+    return all_settled() || one_took();
+  });
+  changed_.wait_for(lock, kStragglerWait, all_settled);
+}
+
+Result<> Registrar::find_name_server(const std::vector<std::string>& names) {
+  const std::vector<std::string> addresses = each_name_server(names, kLookUpWait);
+  proto::Command query = command_of(proto::RequestCode::kQueryDataVersion, {});
+  query.body = proto::encode(proto::DataVersion{});
+  std::mutex mutex;
+  std::condition_variable heard;
+  bool found = false;
+  std::vector<std::string> problems;
+  PeerClient rpc(config_.peer, pool_, {.tls = tls_});
+  for (const std::string& address : addresses) {
+    rpc.call(address, query, kTrialTimeout, [&, address](const Result<net::RpcAnswer>& answer) {
+      const auto response = owned_response(answer);
+      const std::scoped_lock lock(mutex);
+      if (response && response.value().code == proto::ResponseCode::kSuccess) {
+        found = true;
+      } else {
+        const std::string& why = response ? response.value().remark : response.error().detail;
+        problems.push_back(fmt::format("{}: {}", address, excerpt(why)));
+      }
+      heard.notify_all();
+    });
+  }
+  std::unique_lock lock(mutex);
+  heard.wait(lock, [&] { return found || problems.size() == addresses.size(); });
+  lock.unlock();
+  rpc.stop();
+  if (found) {
+    return ok();
+  }
+  return Error{
+      Errc::kNotReady,
+      fmt::format("none of them answers as a name server ({})", fmt::join(problems, "; "))};
 }
 
 /// With mutex_.
@@ -316,23 +385,25 @@ bool Registrar::retire_links(const std::vector<std::string>& wanted) {
   return !retired.empty();
 }
 
-bool Registrar::register_and_wait() {
-  std::unique_lock lock(mutex_);
-  const std::uint64_t ticket = ++asked_;
+/// With mutex_. @return the ticket of this registration
+std::uint64_t Registrar::ask_all() {
   for (const auto& link : links_) {
     link->due = true;
     link->not_before = {};
   }
   changed_.notify_all();
-  const auto settled = [ticket](const auto& link) {
-    return link->served >= ticket || link->outcome == Outcome::kUnreachable;
-  };
+  return ++asked_;
+}
+
+bool Registrar::register_and_wait() {
+  std::unique_lock lock(mutex_);
+  const std::uint64_t ticket = ask_all();
+  const auto settled = [ticket](const auto& link) { return link->has_settled(ticket); };
   changed_.wait_for(lock, std::chrono::milliseconds(config_.register_timeout_ms), [&] {
     return !running_ || std::ranges::all_of(links_, settled);
   });
-  return std::ranges::any_of(links_, [ticket](const auto& link) {
-    return link->served >= ticket && link->outcome == Outcome::kTaken;
-  });
+  return std::ranges::any_of(links_,
+                             [ticket](const auto& link) { return link->has_taken(ticket); });
 }
 
 void Registrar::trigger() {
@@ -567,7 +638,7 @@ void Registrar::finish_round(Link& link, const Round& round, Outcome outcome) {
   }
   const std::scoped_lock one_at_a_time(callback_mutex_);
   std::unique_lock lock(mutex_);
-  if (!running_) {
+  if (!running_ || link.retired) {
     return;
   }
   link.problem = round.problem;
@@ -612,7 +683,7 @@ void Registrar::finish_round(Link& link, const Round& round, Outcome outcome) {
 Result<proto::Command> Registrar::call(Link& link, proto::Command command) {
   const Error stopped{Errc::kCancelled, "the broker stops"};
   std::unique_lock lock(mutex_);
-  if (!running_) {
+  if (!running_ || link.retired) {
     return stopped;
   }
   link.response.reset();
@@ -626,7 +697,7 @@ Result<proto::Command> Registrar::call(Link& link, proto::Command command) {
                   link.response.emplace(owned_response(answer));
                   changed_.notify_all();
                 });
-  changed_.wait(lock, [&] { return link.response.has_value() || !running_; });
+  changed_.wait(lock, [&] { return link.response.has_value() || !running_ || link.retired; });
   if (!link.response) {
     return stopped;
   }

@@ -80,9 +80,12 @@ class Registrar {
   /// The address stays as it is.
   void announce(Standing standing);
   void announce_address(std::string address);
-  /// Registers with the name servers that the configuration has now, leaves the others, and waits as
-  /// register_and_wait().
+  /// Registers with the name servers that the configuration has now, and leaves the others. Waits
+  /// as register_and_wait() until one of them has taken it, and then only a moment for the rest.
   void follow_name_servers();
+  /// Asks them all at once, and blocks until the first answers as a name server does.
+  /// @return kNotReady with the problem of each
+  Result<> find_name_server(const std::vector<std::string>& names);
 
   /// Registers and waits as register_and_wait(), then repeats periodically. A name server that does
   /// not answer is not an error: it is tried again.
@@ -110,6 +113,8 @@ class Registrar {
   enum class Outcome : std::uint8_t;
 
   void change_standing(const Standing& standing);
+  std::uint64_t ask_all();
+  void register_with(const std::vector<std::string>& addresses);
   void watch_names();
   void add_links(const std::vector<std::string>& addresses);
   bool retire_links(const std::vector<std::string>& wanted);

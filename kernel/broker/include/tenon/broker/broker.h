@@ -12,6 +12,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <span>
 #include <string>
@@ -69,6 +70,10 @@ struct BrokerHooks {
   const ClusterFactory* cluster = nullptr;
   /// Appends the findings of the program around the broker. Thread: a worker.
   std::function<void(std::vector<Finding>&)> findings{};
+  /// Gives the values that the configuration has now for these settings, which an administrator
+  /// overrides. The names are RocketMQ's. From then on, only a further edit of one may lead to
+  /// change_setting(). Empty: there is no file to edit. Thread: start, or a worker.
+  std::function<std::map<std::string, std::string>(std::span<const std::string>)> overridden{};
 };
 
 /// Life cycle: start() → serving → stop() → destructor (which stops if nobody did).
@@ -93,7 +98,7 @@ class Broker {
   virtual void register_now() = 0;
   /// Takes over a value that has changed in the configuration file, by its RocketMQ name. Thread:
   /// any but an I/O thread.
-  /// @return kUnsupported if that needs a restart, kConflict if an administrator has overridden it
+  /// @return kUnsupported if that needs a restart; kInvalid if the value does not work
   virtual Result<> change_setting(const std::string& name, const std::string& value) = 0;
   /// Makes these the plug-ins of a kind, as host::PluginList::update() does. Thread: one at a time;
   /// that of stop(), or that of BrokerHooks::reload.
