@@ -392,6 +392,26 @@ def lost_offsets(ctx, variant):
         assert consumer.take(1)[0].offset == 6
 
 
+@case("lost-offsets/of-a-group-without-a-creation-time")
+def lost_offsets_of_an_old_group(ctx):
+    """As RocketMQ and release 1.5.0 have stored it. It first runs after the tables are accepted, and skips nothing."""
+    broker = Broker(ctx, None, config=EXPIRING).start()
+    broker.create_topic(TOPIC, 1)
+    send(broker, range(2), TOPIC)
+    expire(broker)
+    put_group(broker, "Old")
+    send(broker, range(5), TOPIC)
+    commit(broker, 0, 3)
+    broker.stop()
+    stored = table(broker, GROUPS)
+    put(stored, stored.read_bytes().replace(b"tenonCreated1", b"unknownMember"))
+    remove(table(broker, OFFSETS))
+    wait_found(broker.start(), DOUBTFUL, OFFSETS)
+    succeeds(broker.tool("accept-tables"))
+    with contextlib.closing(Consumer(broker, "Old", TOPIC, initMode=1)) as consumer:
+        assert consumer.take(1)[0].offset == 2
+
+
 @case("lost-offsets/of-a-master-that-restarts")
 def lost_offsets_of_master(ctx):
     """Its second start finds a sound file, which is empty."""

@@ -5,6 +5,8 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
+#include "tenon/proto/topics.h"
+#include "tenon/record/queue_start.h"
 
 #include <algorithm>
 #include <map>
@@ -82,6 +84,16 @@ bool repeat_deletions(const std::map<std::string, std::int64_t>& deleted,
   return version.counter != before;
 }
 
+/// A group that has lost its offsets starts at its creation. If that is unknown, it may be older than
+/// every message.
+void backdate_undated(proto::SubscriptionGroupTable& table) {
+  for (auto& [name, group] : table.groups) {
+    if (!created_ms(group) && !proto::is_system_group(name)) {
+      group.extra[record::kGroupCreatedMember] = "1";
+    }
+  }
+}
+
 }  // namespace
 
 void DoubtfulTables::find(std::vector<Finding>& out) const {
@@ -139,7 +151,10 @@ Result<proto::KvTable> DoubtfulTables::accept() const {
     versions.close_gap();
     return true;
   }));
-  TENON_TRY(groups.revise([](proto::SubscriptionGroupTable&, TableVersions& versions) {
+  TENON_TRY(groups.revise([](proto::SubscriptionGroupTable& table, TableVersions& versions) {
+    if (versions.gap()) {
+      backdate_undated(table);
+    }
     versions.close_gap();
     return true;
   }));
