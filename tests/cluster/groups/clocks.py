@@ -197,7 +197,7 @@ def lite_topic(ctx):
 @case("half-message")
 def half_message(ctx):
     """A jump ahead gives no transaction up, and one back puts no check-back off."""
-    options = {"interval": "1s", "timeout": "100ms", "max_checks": 100000}
+    options = {"interval": "1s", "timeout": "100ms", "reserved": "72h"}
     broker, switch = stepping(ctx, {"txn_check": {"plugin": "tenon.txn.default", "options": options}})
     broker.create_topic(TOPIC, 1)
     with broker.client() as c:
