@@ -1,5 +1,5 @@
 // Java's properties text, as administrators send it with new settings, and attributes of topics.
-#include "admin/live_config.h"
+#include "admin/overrides.h"
 #include "tables/attributes.h"
 
 #include "tenon/base/check.h"
@@ -37,6 +37,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (plain) {
     TENON_CHECK(broker::parse_properties(again) == parsed, "settings changed");
   }
+  TENON_CHECK(broker::decode_overrides(text).size() == parsed.size(), "a comment became a setting");
   proto::TopicConfig topic;
   const auto changes = broker::parse_attribute_changes(text);
   broker::AttributeRules<proto::TopicConfig> rules;
