@@ -72,6 +72,7 @@ tenon_library(sdk_static LAYER 4
     src/producer/transaction_core.cpp
     src/client/client_heartbeat.cpp
     src/client/client_probes.cpp
+    src/client/absences.cpp
     src/client/failover.cpp
     src/producer/send_failover.cpp
     src/producer/auto_batch.cpp

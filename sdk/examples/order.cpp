@@ -46,13 +46,12 @@ int main() {
     // pauses and this message comes again: nothing overtakes it.
     return apply(batch[0]) ? tenon::OrderAck::success() : tenon::OrderAck::suspend(100ms);
   };
-  auto consumer = tenon::PushConsumer::orderly(client,
-                                               {.group = "shipping",
-                                                .subscriptions = {{"Orders", {}}},
-                                                .start = tenon::FromFirst{},
-                                                .max_attempts = -1},  // never give up
-                                               listener)
-                      .value();
+  auto consumer =
+      tenon::PushConsumer::orderly(
+          client,
+          {.group = "shipping", .subscriptions = {{"Orders", {}}}, .start = tenon::FromFirst{}},
+          listener)
+          .value();
   // [/consume in order]
   for (int i = 0; i < 3; ++i) {
     if (!arrived.try_acquire_for(90s)) {  // the lock of a killed run lasts a minute

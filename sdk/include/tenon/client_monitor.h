@@ -18,7 +18,9 @@ typedef enum tenon_client_event_kind {
   TENON_CLIENT_EVENT_REBALANCED = 4,       /* this member has gained or lost queues of the topic */
   TENON_CLIENT_EVENT_MESSAGE_GIVEN_UP = 5, /* now a dead letter, or dropped when broadcasting */
   /* A transaction's commit was rejected, or its outcome stays unknown, after its send had returned. */
-  TENON_CLIENT_EVENT_TRANSACTION_UNCONFIRMED = 6
+  TENON_CLIENT_EVENT_TRANSACTION_UNCONFIRMED = 6,
+  /* A broker lacks the consumer group and does not create it, so it delivers nothing. */
+  TENON_CLIENT_EVENT_GROUP_MISSING = 7
 } tenon_client_event_kind;
 
 /* Texts that do not apply are "". */

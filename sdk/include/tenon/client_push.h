@@ -46,12 +46,12 @@ typedef struct tenon_consumer_options {
   int32_t start;                 /* tenon_start: where a queue without a committed offset starts */
   int32_t broadcasting;          /* 1: each message to every member */
   int32_t orderly;               /* 1: messages of a queue one after another in their order */
-  int32_t max_attempts;          /* then it is a dead letter; 0: 16; -1: endless, orderly only */
+  int32_t max_attempts;          /* 0: 16, but if orderly or broadcasting -1, which is endless */
   uint32_t threads;              /* 0: 20 */
   uint32_t batch_max;            /* messages per call; 0: 1 */
   uint32_t pull_batch;           /* 0: 256 */
   uint32_t cached_max_messages;  /* per queue; 0: 1000 */
-  int64_t suspend_delay_ms;      /* orderly; 0: 1000 */
+  int64_t suspend_delay_ms;      /* orderly or broadcasting; 0: 1000 */
   int64_t consume_timeout_ms;    /* 0: 15 minutes */
   int64_t drain_on_close_ms;     /* tenon_consumer_close() waits so long; 0: 10000 */
   int64_t cached_max_span;       /* between first and last cached offset of a queue; 0: 2000 */

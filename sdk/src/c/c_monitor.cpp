@@ -11,6 +11,7 @@ namespace {
 static_assert(static_cast<int>(EventKind::kMessageGivenUp) == TENON_CLIENT_EVENT_MESSAGE_GIVEN_UP);
 static_assert(static_cast<int>(EventKind::kTransactionUnconfirmed) ==
               TENON_CLIENT_EVENT_TRANSACTION_UNCONFIRMED);
+static_assert(static_cast<int>(EventKind::kGroupMissing) == TENON_CLIENT_EVENT_GROUP_MISSING);
 
 void show_event(tenon_client_event_fn callback, void* arg, const Event& event) {
   const std::string line = event.text();

@@ -254,6 +254,7 @@ Result<void> ClientCore::start(const CoreDeps& deps) {
       [this](const TopicInfoPtr& info) { on_route(info); },
       [this](const std::string& topic) { return failover_->is_recent(topic); });
   failover_ = std::make_unique<Failover>(*routes_, timers_, clock_);
+  absences_ = std::make_unique<Absences>(*routes_, *calls_, clock_, options_.api_timeout);
   if (options_.trace.enabled) {
     if (auto r = check_topic(options_.trace.topic); !r) {
       return r;
@@ -463,6 +464,9 @@ void ClientCore::refresh_routes() {
   std::set<std::string> topics;
   for (const auto& p : producers()) {
     p->collect_topics(topics);
+  }
+  if (!topics.empty()) {
+    absences_->review();
   }
   for (const auto& c : consumers()) {
     c->collect_topics(topics);

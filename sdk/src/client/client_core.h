@@ -1,6 +1,7 @@
 // The running client behind tenon::Client: connections, timers, routes, members of groups.
 #pragma once
 
+#include "client/absences.h"
 #include "client/blocking.h"
 #include "client/calls.h"
 #include "client/events.h"
@@ -64,6 +65,7 @@ class ClientCore final : public net::ConnectionHandler {
   SerialWorker& worker() noexcept { return worker_; }
   Routes& routes() noexcept { return *routes_; }
   Failover& failover() noexcept { return *failover_; }
+  Absences& absences() noexcept { return *absences_; }
   Events& events() noexcept { return events_; }
   ListenerPool& awaited_calls() noexcept { return *awaited_calls_; }  ///< see awaited.h
   Calls& calls() noexcept { return *calls_; }
@@ -165,6 +167,7 @@ class ClientCore final : public net::ConnectionHandler {
   std::unique_ptr<Calls> calls_;
   std::unique_ptr<Routes> routes_;
   std::unique_ptr<Failover> failover_;
+  std::unique_ptr<Absences> absences_;
   std::mutex mutex_;
   std::map<std::string, std::weak_ptr<ProducerCore>, std::less<>> producers_;
   std::map<std::string, std::weak_ptr<ConsumerCore>, std::less<>> consumers_;

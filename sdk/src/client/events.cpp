@@ -36,6 +36,8 @@ std::string_view headline_of(EventKind kind) noexcept {
       return "message given up";
     case EventKind::kTransactionUnconfirmed:
       return "transaction not confirmed";
+    case EventKind::kGroupMissing:
+      return "consumer group does not exist";
   }
   return "event";
 }
@@ -77,7 +79,8 @@ void Events::set_callback(EventCallback callback) {
 }
 
 bool Events::is_repetition(const Event& event) {
-  if (event.kind != EventKind::kAccessDenied && event.kind != EventKind::kCommitFailed) {
+  if (event.kind != EventKind::kAccessDenied && event.kind != EventKind::kCommitFailed &&
+      event.kind != EventKind::kGroupMissing) {
     return false;
   }
   const std::uint64_t now = clock_.mono_ns();

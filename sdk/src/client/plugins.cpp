@@ -176,11 +176,12 @@ void SelectorPlugin::report(const tenon_send_report& r) noexcept {
 
 SelectorPlugin::QueueSet::QueueSet(std::shared_ptr<SelectorPlugin> plugin,
                                    TopicInfoPtr info,
+                                   const std::vector<TopicInfo::PublishQueue>& queues,
                                    std::uint64_t generation)
     : plugin_(std::move(plugin)),
       info_(std::move(info)) {
-  refs_.reserve(info_->publish.size());
-  for (const TopicInfo::PublishQueue& q : info_->publish) {
+  refs_.reserve(queues.size());
+  for (const TopicInfo::PublishQueue& q : queues) {
     refs_.push_back(
         {host::abi_str(info_->brokers[q.broker].name), static_cast<std::uint32_t>(q.id), 0});
   }

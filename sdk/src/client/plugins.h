@@ -34,7 +34,10 @@ class SelectorPlugin {
   /// The queues of one route of one topic as the plug-in knows them; dropped by the destructor.
   class QueueSet {
    public:
-    QueueSet(std::shared_ptr<SelectorPlugin> plugin, TopicInfoPtr info, std::uint64_t generation);
+    QueueSet(std::shared_ptr<SelectorPlugin> plugin,
+             TopicInfoPtr info,
+             const std::vector<TopicInfo::PublishQueue>& queues,
+             std::uint64_t generation);
     ~QueueSet();
     QueueSet(const QueueSet&) = delete;
     QueueSet& operator=(const QueueSet&) = delete;

@@ -204,15 +204,18 @@ TopicInfoPtr Routes::store(const std::string& topic, proto::TopicRoute route, bo
         replicated_.insert(b.broker_name);
       }
     }
+    TopicInfoPtr& known = topics_[topic];
+    if (known) {
+      keep_keyed_queues(*made, *known, given_up_[topic]);
+      given_up_.erase(topic);
+    }
     for (TopicInfo::Broker& b : made->brokers) {
       b.replicated = replicated_.contains(b.name);
     }
-    TopicInfoPtr& known = topics_[topic];
     // A broker without replicas leaves the route while it restarts.
-    made->expected = std::max(made->brokers.size(), known && awaited ? known->expected : 0);
-    made->masterless = made->masterless || made->brokers.size() < made->expected;
-    if (known && known->route == made->route && known->expected == made->expected &&
-        known->from_template == from_template) {
+    made->masterless = made->masterless || (awaited && made->has_absent_broker());
+    if (known && known->route == made->route && known->keyed == made->keyed &&
+        known->masterless == made->masterless && known->from_template == from_template) {
       return known;
     }
     known = made;
@@ -226,6 +229,26 @@ TopicInfoPtr Routes::store(const std::string& topic, proto::TopicRoute route, bo
     listener_(made);
   }
   return made;
+}
+
+std::vector<TopicInfoPtr> Routes::with_absent_brokers() const {
+  const std::scoped_lock lock(mutex_);
+  std::vector<TopicInfoPtr> out;
+  for (const auto& [topic, info] : topics_) {
+    if (info->has_absent_broker()) {
+      out.push_back(info);
+    }
+  }
+  return out;
+}
+
+void Routes::give_up(const std::string& topic, const std::string& broker) {
+  {
+    const std::scoped_lock lock(mutex_);
+    given_up_[topic].insert(broker);
+  }
+  log_info("sdk", "broker group has left the topic for good topic={} broker={}", topic, broker);
+  fetch(topic, [](const Result<TopicInfoPtr>& /*route*/) {});
 }
 
 void Routes::resolve(const std::string& topic,

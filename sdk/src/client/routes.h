@@ -75,6 +75,10 @@ class Routes {
                                         const std::string& create_key,
                                         int default_queues);
 
+  std::vector<TopicInfoPtr> with_absent_brokers() const;
+  /// An absent broker group will not return, so its keys move to the others. Does not block.
+  void give_up(const std::string& topic, const std::string& broker);
+
   /// To the chosen name server; on a failed connection or time-out to the others in turn. Only the
   /// last of them is waited for longer than `switch_after` to connect.
   void ask_name_server(proto::Command command, CommandCallback done);
@@ -117,6 +121,7 @@ class Routes {
   std::map<std::string, std::vector<Callback>> waiting_;
   std::map<std::string, std::map<std::int64_t, std::string>, std::less<>> brokers_;
   std::set<std::string, std::less<>> replicated_;
+  std::map<std::string, std::set<std::string>> given_up_;  ///< by topic, until its next route
 };
 
 }  // namespace tenon::sdk

@@ -3,6 +3,7 @@
 #include "tenon/proto/command.h"
 
 #include <algorithm>
+#include <iterator>
 
 namespace tenon::sdk {
 namespace {
@@ -61,23 +62,28 @@ TopicInfo make_topic_info(std::string topic, proto::TopicRoute route) {
   info.topic = std::move(topic);
   for (const proto::BrokerData& b : route.brokers) {
     const auto master = b.addrs.find(0);
-    info.brokers.push_back(
-        {b.broker_name, master == b.addrs.end() ? std::string() : master->second});
+    info.brokers.push_back({.name = b.broker_name,
+                            .master = master == b.addrs.end() ? std::string() : master->second,
+                            .cluster = b.cluster});
     info.masterless = info.masterless || (master == b.addrs.end() && !b.addrs.empty());
   }
-  if (route.order_topic_conf && !route.order_topic_conf->empty()) {
-    publish_by_order_conf(info, *route.order_topic_conf);
+  if (const std::string conf = route.order_topic_conf.value_or(""); !conf.empty()) {
+    publish_by_order_conf(info, conf);
+    info.keyed = info.publish;
   } else {
     for (const proto::QueueData& q : route.queues) {
       const TopicInfo::Broker* broker = info.broker(q.broker_name);
-      if ((q.perm & proto::kPermWrite) == 0 || broker == nullptr || broker->master.empty()) {
+      if ((q.perm & proto::kPermWrite) == 0 || broker == nullptr) {
         continue;
       }
       const auto index = static_cast<std::uint32_t>(broker - info.brokers.data());
       for (std::int32_t id = 0; id < q.write_queue_count; ++id) {
-        info.publish.push_back({index, id});
+        info.keyed.push_back({index, id});
       }
     }
+    std::ranges::copy_if(info.keyed, std::back_inserter(info.publish), [&info](const auto& queue) {
+      return !info.brokers[queue.broker].master.empty();
+    });
   }
   // Trap: no master is needed for reading, a slave serves it; orderTopicConf is not looked at
   // (client §2.4).
@@ -92,6 +98,38 @@ TopicInfo make_topic_info(std::string topic, proto::TopicRoute route) {
   std::sort(info.subscribe.begin(), info.subscribe.end());
   info.route = std::move(route);
   return info;
+}
+
+void keep_keyed_queues(TopicInfo& info,
+                       const TopicInfo& before,
+                       const std::set<std::string>& given_up) {
+  // A topic that shares no broker group with its former self has moved, or was created anew.
+  const bool same_topic = std::ranges::any_of(info.brokers, [&before](const auto& broker) {
+    return before.broker(broker.name) != nullptr;
+  });
+  if (!same_topic || before.from_template || !info.route.order_topic_conf.value_or("").empty()) {
+    return;
+  }
+  std::erase_if(info.keyed, [&](const TopicInfo::PublishQueue& queue) {
+    const TopicInfo::Broker& broker = info.brokers[queue.broker];
+    return broker.master.empty() && before.broker(broker.name) != nullptr;
+  });
+  for (const TopicInfo::PublishQueue& queue : before.keyed) {
+    const TopicInfo::Broker& old = before.brokers[queue.broker];
+    if (info.broker(old.name) == nullptr) {
+      if (given_up.contains(old.name)) {
+        continue;
+      }
+      info.brokers.push_back({.name = old.name, .cluster = old.cluster, .absent = true});
+    }
+    if (const std::uint32_t index = broker_index(info, old.name);
+        info.brokers[index].master.empty()) {
+      info.keyed.push_back({index, queue.id});
+    }
+  }
+  std::ranges::stable_sort(info.keyed, {}, [&info](const TopicInfo::PublishQueue& queue) {
+    return std::string_view(info.brokers[queue.broker].name);
+  });
 }
 
 proto::TopicRoute route_from_template(proto::TopicRoute route, int default_queues) {

@@ -12,12 +12,17 @@
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
 
+#include <algorithm>
+
 namespace tenon::sdk::detail {
 namespace {
 
 constexpr std::chrono::milliseconds kSendBackTimeout{5'000};
 constexpr std::chrono::milliseconds kLocalRetryDelay{5'000};
 constexpr std::chrono::milliseconds kRetryTopicDelay{1'000};
+constexpr std::chrono::milliseconds kPauseMin{10};
+constexpr std::chrono::milliseconds kPauseMax{30'000};
+constexpr int kRetriesWorthAWarning = 16;
 constexpr int kRetryTopicLooks = 5;
 constexpr int kExpiredLevel = 3;
 constexpr int kExpiredPerRun = 16;
@@ -75,10 +80,7 @@ void ConsumerCore::consume(const QueueStatePtr& state, std::span<const MessageVi
   }
   const std::size_t done = ack.done(batch.size());
   counters_.ok.fetch_add(done, std::memory_order_relaxed);
-  if (done == batch.size() || !clustering()) {
-    for (std::size_t i = done; i < batch.size(); ++i) {
-      report_given_up(batch[i]);
-    }
+  if (done == batch.size()) {
     if (const std::int64_t offset = state->cache.remove(batch); offset >= 0) {
       state->advance(offset);
     }
@@ -91,10 +93,10 @@ void ConsumerCore::consume(const QueueStatePtr& state, std::span<const MessageVi
   std::vector<MessageView> again;
   for (const MessageView& m : batch.subspan(done)) {
     // clean_expired() may have sent it back already.
-    if (!state->cache.contains(m.queue_offset()) || send_back(m, ack.delay_level())) {
+    if (!state->cache.contains(m.queue_offset()) || settle_failure(m, ack.delay_level())) {
       finished.push_back(m);
     } else {
-      MessageBlock::slot_of(m).local_retries.fetch_add(1, std::memory_order_relaxed);
+      note_retry(m);
       again.push_back(m);
     }
   }
@@ -105,13 +107,42 @@ void ConsumerCore::consume(const QueueStatePtr& state, std::span<const MessageVi
   on_room(*state);
   if (!again.empty()) {
     // They stay in the cache and hold the offset.
-    client_.timers().add(kLocalRetryDelay, [weak = weak_from_this(), state, again] {
+    const auto pause = clustering() ? kLocalRetryDelay : retry_pause();
+    client_.timers().add(pause, [weak = weak_from_this(), state, again] {
       const auto self = weak.lock();
       if (self && !state->dropped.load()) {
         self->pool_->submit(again, state);
       }
     });
   }
+}
+
+/// @return false if the message stays here, to be delivered again
+bool ConsumerCore::settle_failure(const MessageView& message, int delay_level) {
+  if (clustering()) {
+    return send_back(message, delay_level);
+  }
+  const int limit = options_.max_attempts;
+  const bool gives_up = delay_level < 0 || (limit >= 0 && message.reconsume_times() >= limit);
+  if (gives_up) {
+    report_given_up(message);
+  }
+  return gives_up;
+}
+
+/// Counts a retry that no broker knows of.
+void ConsumerCore::note_retry(const MessageView& message) const {
+  const auto before =
+      MessageBlock::slot_of(message).local_retries.fetch_add(1, std::memory_order_relaxed);
+  if (before == kRetriesWorthAWarning && options_.max_attempts < 0) {
+    log_failure(
+        "message keeps failing, and holds up its queue", message, "max_attempts is endless");
+  }
+}
+
+/// @param wanted  0: that of the options
+std::chrono::milliseconds ConsumerCore::retry_pause(std::chrono::milliseconds wanted) const {
+  return std::clamp(wanted.count() > 0 ? wanted : options_.suspend_delay, kPauseMin, kPauseMax);
 }
 
 bool ConsumerCore::send_back(const MessageView& message, int delay_level) {

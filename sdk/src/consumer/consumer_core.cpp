@@ -32,8 +32,21 @@ Result<void> in_range(const char* name, T value, T low, T high) {
   return {};
 }
 
+/// Such a consumer has nowhere to set a failed message aside without losing it or its order.
+bool retries_in_place(const PushConsumerOptions& o, bool orderly) {
+  return orderly || o.mode == GroupMode::kBroadcasting;
+}
+
+int attempts_of(const PushConsumerOptions& o, bool orderly) {
+  constexpr int kDefaultAttempts = 16;
+  if (o.max_attempts != 0) {
+    return o.max_attempts;
+  }
+  return retries_in_place(o, orderly) ? -1 : kDefaultAttempts;
+}
+
 Result<void> check(const PushConsumerOptions& o, bool orderly) {
-  if (!orderly || o.max_attempts != -1) {
+  if (!retries_in_place(o, orderly) || o.max_attempts != -1) {
     if (auto r = in_range<int>("max_attempts", o.max_attempts, 1, 1'000'000); !r) {
       return r;
     }
@@ -124,6 +137,7 @@ Result<std::shared_ptr<ConsumerCore>> ConsumerCore::create(ClientCore& client,
                                                            PushConsumerOptions options,
                                                            Listeners listeners) {
   const bool orderly = static_cast<bool>(listeners.orderly);
+  options.max_attempts = attempts_of(options, orderly);
   wrap(client.names(), options);
   if (auto r = check(options, orderly); !r) {
     return std::move(r).error();
@@ -159,6 +173,7 @@ Result<std::shared_ptr<ConsumerCore>> ConsumerCore::create_pull(ClientCore& clie
   o.local_offset_dir = std::move(options.local_offset_dir);
   o.hooks = std::move(options.hooks);
   o.queues_changed = std::move(options.queues_changed);
+  o.max_attempts = attempts_of(o, false);
   wrap(client.names(), o);
   PushConsumerOptions checked = o;
   checked.subscriptions.try_emplace("any");  // none is fine: queues may be assigned
@@ -362,7 +377,8 @@ void ConsumerCore::report(EventKind kind, std::string_view topic, Error error) {
 }
 
 bool ConsumerCore::note_denial(std::string_view topic, const Error& error) {
-  if (!is_access_denied(error)) {
+  const bool missing = error.response == proto::ResponseCode::kSubscriptionGroupNotExist;
+  if (!missing && !is_access_denied(error)) {
     return false;
   }
   {
@@ -370,7 +386,7 @@ bool ConsumerCore::note_denial(std::string_view topic, const Error& error) {
     denial_ = about(error, shown_group_, client_.names().unwrap(topic));
     denied_until_ms_ = client_.steady_ms() + options_.pull_error_delay.count() + kDenialSlackMs;
   }
-  report(EventKind::kAccessDenied, topic, error);
+  report(missing ? EventKind::kGroupMissing : EventKind::kAccessDenied, topic, error);
   return true;
 }
 
@@ -467,7 +483,7 @@ void ConsumerCore::start_timers() {
         period));
   };
   every(options_.offset_interval, [](ConsumerCore& c) { c.persist_all(); });
-  if (!orderly_ && !poller_) {
+  if (!orderly_ && !poller_ && clustering()) {
     every(options_.consume_timeout, [](ConsumerCore& c) {
       // Sends back, which blocks: not on the timer thread. Nor on the pool, whose threads may all be
       // in such calls.

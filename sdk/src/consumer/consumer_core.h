@@ -180,7 +180,7 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
 
   /// @param topic  as servers call it
   void report(EventKind kind, std::string_view topic, Error error = {});
-  /// Reports a failure if it is a denial of access. @return whether it is
+  /// Reports a failure if it is a denial of access, or a missing consumer group. @return whether it is
   bool note_denial(std::string_view topic, const Error& error);
   Result<void> recent_denial() const;
 
@@ -207,6 +207,7 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   std::optional<std::int64_t> commit_end(const Queue& queue);
   std::optional<std::int64_t> start_offset(const Queue& queue, QueueState& state);
   bool starts_at_time() const noexcept;
+  bool starts_at_end() const noexcept;
   std::optional<std::int64_t> stored_offset(const Queue& queue, bool& is_new);
   std::optional<std::int64_t> ask_offset(proto::RequestCode::Value code,
                                          const Queue& queue,
@@ -238,6 +239,9 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   Ack call_listener(const Queue& queue, std::span<const MessageView> batch) noexcept;
   void log_failure(std::string_view what, const MessageView& message, std::string_view why) const;
   void report_given_up(const MessageView& message);
+  bool settle_failure(const MessageView& message, int delay_level);
+  void note_retry(const MessageView& message) const;
+  std::chrono::milliseconds retry_pause(std::chrono::milliseconds wanted = {}) const;
   bool send_back(const MessageView& message, int delay_level);
   void look_for_retry_topic();
   void look_again(int looks);

@@ -112,7 +112,7 @@ void ConsumerCore::restart_at(const Queue& queue, std::int64_t offset) {
 
 /// Fixes where a FromEnd starts in all queues, for every member and for the next start as well.
 void ConsumerCore::commit_ends(const std::string& topic) {
-  if (!std::holds_alternative<FromEnd>(options_.start) || is_retry_topic(topic)) {
+  if (!starts_at_end() || is_retry_topic(topic)) {
     return;
   }
   {
@@ -145,7 +145,9 @@ void ConsumerCore::commit_ends(const std::string& topic) {
 /// were sent since. Then an offset that was committed meanwhile wins, or else the queue's beginning.
 std::optional<std::int64_t> ConsumerCore::commit_end(const Queue& queue) {
   auto end = ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0);
-  if (const std::scoped_lock lock(mutex_); ends_asked_.contains(queue.topic)) {
+  // A queue that the file lacks beside others of its topic has appeared since the first start.
+  const bool is_later = local_ && local_->loaded_topic(queue.topic);
+  if (const std::scoped_lock lock(mutex_); is_later || ends_asked_.contains(queue.topic)) {
     end = 0;
   }
   if (!end) {
@@ -178,7 +180,7 @@ std::optional<std::int64_t> ConsumerCore::start_offset(const Queue& queue, Queue
   if (is_retry_topic(queue.topic)) {
     return time != nullptr ? ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0) : 0;
   }
-  if (std::holds_alternative<FromEnd>(options_.start)) {
+  if (starts_at_end()) {
     return commit_end(queue);
   }
   if (time == nullptr) {
@@ -194,6 +196,12 @@ std::optional<std::int64_t> ConsumerCore::start_offset(const Queue& queue, Queue
 bool ConsumerCore::starts_at_time() const noexcept {
   return std::holds_alternative<FromTime>(options_.start) ||
          std::holds_alternative<FromEnd>(options_.start);
+}
+
+/// No broker chooses the start of a broadcasting consumer, so its FromLast is the end as well.
+bool ConsumerCore::starts_at_end() const noexcept {
+  return std::holds_alternative<FromEnd>(options_.start) ||
+         (local_ && std::holds_alternative<FromLast>(options_.start));
 }
 
 std::optional<std::int64_t> ConsumerCore::stored_offset(const Queue& queue, bool& is_new) {

@@ -2,7 +2,6 @@
 
 #include "client/errors.h"
 #include "consumer/observed_call.h"
-#include "message/message_block.h"
 
 #include "tenon/base/log.h"
 
@@ -15,8 +14,6 @@ namespace {
 constexpr std::chrono::milliseconds kLockTimeout{1'000};
 constexpr std::chrono::milliseconds kSoon{10};
 constexpr std::chrono::milliseconds kLockAgain{3'000};
-constexpr std::chrono::milliseconds kPauseMin{10};
-constexpr std::chrono::milliseconds kPauseMax{30'000};
 
 std::uint64_t ns(std::chrono::milliseconds time) noexcept {
   return static_cast<std::uint64_t>(time.count()) * 1'000'000;
@@ -146,11 +143,6 @@ OrderAck Orderly::call_listener(const Queue& queue, std::span<const MessageView>
   return OrderAck::suspend();
 }
 
-std::chrono::milliseconds Orderly::pause_of(const OrderAck& ack) const {
-  const auto wanted = ack.pause().count() > 0 ? ack.pause() : core_.options_.suspend_delay;
-  return std::clamp(wanted, kPauseMin, kPauseMax);
-}
-
 Orderly::Next Orderly::settle(QueueState& state,
                               std::span<const MessageView> batch,
                               const OrderAck& ack) {
@@ -172,7 +164,7 @@ Orderly::Next Orderly::settle(QueueState& state,
       return {};
     case OrderAck::Kind::kRollback:
       state.cache.untake(state.cache.taken());
-      return {Next::kLater, pause_of(ack)};
+      return {Next::kLater, core_.retry_pause(ack.pause())};
     case OrderAck::Kind::kSuspend:
       break;
   }
@@ -184,7 +176,7 @@ Orderly::Next Orderly::settle(QueueState& state,
     return {};
   }
   state.cache.untake(batch.size());
-  return {Next::kLater, pause_of(ack)};
+  return {Next::kLater, core_.retry_pause(ack.pause())};
 }
 
 /// Sends a batch that has used up its attempts to the retry topic, from where the broker moves it to
@@ -207,7 +199,7 @@ bool Orderly::give_up_batch(std::span<const MessageView> batch) {
     }
   }
   for (const MessageView& m : batch) {
-    MessageBlock::slot_of(m).local_retries.fetch_add(1, std::memory_order_relaxed);
+    core_.note_retry(m);
   }
   return false;
 }

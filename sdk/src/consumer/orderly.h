@@ -65,7 +65,6 @@ class Orderly {
   Next settle(QueueState& state, std::span<const MessageView> batch, const OrderAck& ack);
   bool give_up_batch(std::span<const MessageView> batch);
   OrderAck call_listener(const Queue& queue, std::span<const MessageView> batch) noexcept;
-  std::chrono::milliseconds pause_of(const OrderAck& ack) const;
   void again(const QueueStatePtr& state, std::chrono::milliseconds delay);
   void regain(const QueueStatePtr& state);
   void on_lock_answer(const std::vector<QueueStatePtr>& asked,

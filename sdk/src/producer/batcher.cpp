@@ -104,8 +104,7 @@ bool Batcher::add(
     recent_ = &*found;
   }
   Topic& known = recent_->second;
-  if (core_.stopped_.load() || must_wait_for_route(known, kind.fixed_queue) ||
-      known.publish.empty()) {
+  if (core_.stopped_.load() || must_wait_for_route(known) || known.publish.empty()) {
     return false;
   }
   if (std::exchange(seen_ms_, now_ms) != now_ms) {
@@ -127,8 +126,7 @@ bool Batcher::add(
   if (how.queue != nullptr) {
     line = &line_of(known, how.queue->broker, how.queue->id);
   } else if (kind.fixed_queue) {
-    const int index = hash_queue(how.sharding_key, known.publish.size());
-    line = &line_at(known, static_cast<std::size_t>(index));
+    line = &line_of_key(known, how.sharding_key);
   } else {
     SendLine* const before = known.current;
     line = &any_line(known, part.entry_bytes(), now_ms);
@@ -156,7 +154,7 @@ void Batcher::submit(SendOp* op) {
   op->turn = SendOp::Turn::kUnplaced;
   std::unique_lock lock(mutex_);
   Topic& topic = topic_of(op->topic);
-  if (core_.stopped_.load() || !must_wait_for_route(topic, op->fixed_queue || op->by_key)) {
+  if (core_.stopped_.load() || !must_wait_for_route(topic)) {
     op->slot = topic.slot;
     lock.unlock();
     core_.launch(op);
@@ -242,15 +240,17 @@ SendLine& Batcher::line_at(Topic& topic, std::size_t index) {
   return *topic.publish[index];
 }
 
-/// During an election only those wait that cannot go to another broker: see hold_for_master().
-bool Batcher::must_wait_for_route(const Topic& topic, bool fixed_queue) noexcept {
-  if (!topic.slot) {
-    return true;
+SendLine& Batcher::line_of_key(Topic& topic, std::string_view key) {
+  const TopicInfo& info = *topic.slot->info;
+  const auto index = static_cast<std::size_t>(hash_queue(key, info.keyed.size()));
+  if (info.keyed.size() == info.publish.size()) {
+    return line_at(topic, index);
   }
-  if (topic.slot->info->masterless) {
-    return fixed_queue;
-  }
-  return topic.unrouted.in_flight > 0 || !topic.unrouted.waiting.empty();
+  return line_of(topic, info.brokers[info.keyed[index].broker].name, info.keyed[index].id);
+}
+
+bool Batcher::must_wait_for_route(const Topic& topic) noexcept {
+  return !topic.slot || topic.unrouted.in_flight > 0 || !topic.unrouted.waiting.empty();
 }
 
 /// The queues take turns by the millisecond or the full batch: few messages spread as they do

@@ -107,7 +107,8 @@ class Batcher {
   Topic& topic_of(std::string_view name);
   static SendLine& line_of(Topic& topic, const std::string& broker, int queue_id);
   static SendLine& line_at(Topic& topic, std::size_t index);
-  static bool must_wait_for_route(const Topic& topic, bool fixed_queue) noexcept;
+  static SendLine& line_of_key(Topic& topic, std::string_view key);
+  static bool must_wait_for_route(const Topic& topic) noexcept;
   SendLine& any_line(Topic& topic, std::size_t bytes, std::int64_t now_ms);
   bool may_grow(const SendLine& line, const BatchKind& kind) const noexcept;
   bool has_grown(const AutoBatch& batch) const noexcept;

@@ -202,17 +202,21 @@ TopicSlotPtr ProducerCore::make_slot_locked(const TopicInfoPtr& info) {
                              options_.default_topic_queues,
                              b.name);
   }
-  slot->queues.reserve(info->publish.size());
-  for (std::size_t i = 0; i < info->publish.size(); ++i) {
-    slot->queues.push_back(names_.unwrap(info->queue_at(i)));
+  slot->queues.reserve(info->keyed.size());
+  for (const TopicInfo::PublishQueue& queue : info->keyed) {
+    slot->queues.push_back(names_.unwrap(info->queue_of(queue)));
   }
   slot->several_brokers =
       std::any_of(info->publish.begin(), info->publish.end(), [&](const auto& queue) {
         return queue.broker != info->publish.front().broker;
       });
   if (selector_) {
-    slot->plugin_set = std::make_unique<SelectorPlugin::QueueSet>(
-        selector_, info, generation_.fetch_add(1, std::memory_order_relaxed) + 1);
+    const auto set_of = [&](const std::vector<TopicInfo::PublishQueue>& queues) {
+      return std::make_shared<SelectorPlugin::QueueSet>(
+          selector_, info, queues, generation_.fetch_add(1, std::memory_order_relaxed) + 1);
+    };
+    slot->plugin_set = set_of(info->publish);
+    slot->keyed_set = info->keyed == info->publish ? slot->plugin_set : set_of(info->keyed);
   }
   const std::unique_lock lock(slots_mutex_);
   TopicSlotPtr& known = slots_[info->topic];
@@ -424,8 +428,6 @@ void ProducerCore::launch(SendOp* op) {
   }
   if (!op->slot) {
     resolve(op);
-  } else if (op->slot->info->masterless && hold_for_master(op)) {
-    return;
   } else if (op->deferred) {
     choose_by_callable(op);
   } else {

@@ -176,7 +176,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
 
   // send_failover.cpp
   bool may_await_master(const SendOp& op) const noexcept;
-  bool hold_for_master(SendOp* op);
+  void on_missing_master(SendOp* op, const TopicInfo::Broker& broker);
   bool resolve_later(SendOp* op, const Error& error);
   static bool at_replicated(const SendOp& op) noexcept;
   bool finds_broker_away(const SendOp& op, const Error& error) const noexcept;

@@ -127,7 +127,7 @@ bool ProducerCore::choose_fixed(SendOp& op) {
 /// @return an index out of range: there is no selector plug-in, or it leaves the choice to us
 std::size_t ProducerCore::ask_selector(const SendOp& op) const {
   if (!op.slot->plugin_set) {
-    return op.slot->info->publish.size();
+    return SIZE_MAX;
   }
   tenon_select how{};
   how.size = sizeof how;
@@ -138,7 +138,8 @@ std::size_t ProducerCore::ask_selector(const SendOp& op) const {
                     op.properties.size()};
   how.body_bytes = static_cast<std::uint32_t>(op.body.size());
   how.flags = op.form == SendForm::kOneway ? TENON_SELECT_ONE_WAY : 0;
-  return static_cast<std::size_t>(op.slot->plugin_set->select(how));
+  return static_cast<std::size_t>(
+      (op.by_key ? op.slot->keyed_set : op.slot->plugin_set)->select(how));
 }
 
 bool ProducerCore::choose_queue(SendOp& op) {
@@ -149,22 +150,23 @@ bool ProducerCore::choose_queue(SendOp& op) {
     return choose_fixed(op);
   }
   const TopicInfo& info = *op.slot->info;
-  if (info.publish.empty()) {
+  const std::vector<TopicInfo::PublishQueue>& queues = op.by_key ? info.keyed : info.publish;
+  if (queues.empty()) {
     return false;
   }
   std::size_t index = ask_selector(op);
-  if (index < info.publish.size()) {
+  if (index < queues.size()) {
     // as the plug-in says
   } else if (op.by_key) {
-    index = static_cast<std::size_t>(hash_queue(op.sharding_key, info.publish.size()));
+    index = static_cast<std::size_t>(hash_queue(op.sharding_key, queues.size()));
   } else if (faults_) {
     index = faults_->pick(info, op.slot->counter, client_.clock().mono_ns());
   } else {
     index = pick_round_robin(info, op.slot->counter, op.last_broker);
   }
-  op.broker = info.publish[index].broker;
+  op.broker = queues[index].broker;
   // Trap: a retry on another broker uses that broker's queue id and name (client §4.7, D10).
-  op.header.queue_id = info.publish[index].id;
+  op.header.queue_id = queues[index].id;
   return true;
 }
 
@@ -203,10 +205,7 @@ void ProducerCore::attempt(SendOp* op) {
   }
   const TopicInfo::Broker& broker = op->slot->info->brokers[op->broker];
   if (broker.master.empty()) {
-    on_failure(
-        op,
-        make_error(
-            Errc::kBrokerNotExist, "The broker[" + broker.name + "] not exist", broker.name));
+    on_missing_master(op, broker);
     return;
   }
   if (observed_.load(std::memory_order_relaxed)) {

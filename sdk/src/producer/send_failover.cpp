@@ -10,22 +10,15 @@ bool ProducerCore::may_await_master(const SendOp& op) const noexcept {
   return op.form != SendForm::kOneway && remaining_ms(op) > 2 * Failover::kPause.count();
 }
 
-/// Before the first attempt. A queue that is chosen by a key or by the program would be another one
-/// while a group is missing from the route, so such a send sits out an election.
-/// @return true: launch() follows
-bool ProducerCore::hold_for_master(SendOp* op) {
-  const TopicInfo& info = *op->slot->info;
-  const bool chooses = (op->by_key || op->deferred != nullptr) && op->turn != SendOp::Turn::kPlaced;
-  if (!info.masterless || !chooses || !may_await_master(*op) ||
-      (!info.publish.empty() && !client_.failover().is_recent(op->topic))) {
-    return false;
+/// The chosen queue is in a broker group that is down.
+void ProducerCore::on_missing_master(SendOp* op, const TopicInfo::Broker& broker) {
+  std::string remark = "The broker[" + broker.name + "] not exist";
+  if (broker.absent) {
+    remark += "; its queues keep their keys until it is back, or until: tenon cluster forget " +
+              broker.name;
+    client_.absences().review();
   }
-  return client_.failover().await(op->topic, [this, op] {
-    if (TopicSlotPtr newer = find_slot(op->topic)) {
-      op->slot = std::move(newer);
-    }
-    launch(op);
-  });
+  on_failure(op, make_error(Errc::kBrokerNotExist, std::move(remark), broker.name));
 }
 
 /// The first send to a topic found no queue to write to. @return true: launch() follows
@@ -58,7 +51,7 @@ bool ProducerCore::finds_broker_away(const SendOp& op, const Error& error) const
     return false;
   }
   if (error.is(Errc::kBrokerNotExist)) {
-    return op.absence || op.slot->info->masterless;
+    return op.absence || op.slot->info->masterless || op.slot->info->has_absent_broker();
   }
   return error.is(Errc::kConnect) ||
          (op.absence && error.response == proto::ResponseCode::kServiceNotAvailable);
@@ -77,12 +70,8 @@ bool ProducerCore::follow_master(SendOp* op, const Error& error) {
   ++op->excused;
   op->absence = std::make_unique<Error>(error);
   op->last_broker = broker_name(*op);
-  if (op->by_key && !op->fixed_queue && !op->slot->info->publish.empty()) {
-    op->fixed_queue = true;  // the key has chosen
-    op->fixed_broker = op->last_broker;
-  }
   // Another group is as good; after a round through all of them there is a pause.
-  if (!op->fixed_queue && op->slot->several_brokers &&
+  if (!op->fixed_queue && !op->by_key && op->slot->several_brokers &&
       static_cast<std::size_t>(op->excused) % op->slot->info->brokers.size() != 0) {
     client_.failover().watch(op->topic);
     attempt(op);

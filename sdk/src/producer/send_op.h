@@ -31,9 +31,10 @@ struct SendLine;
 struct TopicSlot {
   TopicInfoPtr info{};
   std::vector<SendHeaderFixed> heads{};  ///< by broker index
-  std::vector<Queue> queues{};           ///< the publish list for selectors
+  std::vector<Queue> queues{};           ///< the keyed list, for the program's selectors
   bool several_brokers = false;          ///< in the publish list
-  std::unique_ptr<SelectorPlugin::QueueSet> plugin_set{};
+  std::shared_ptr<SelectorPlugin::QueueSet> plugin_set{};
+  std::shared_ptr<SelectorPlugin::QueueSet> keyed_set{};  ///< the same unless a broker is down
   std::atomic<std::uint32_t> counter{0};
 };
 using TopicSlotPtr = std::shared_ptr<TopicSlot>;

@@ -4,12 +4,14 @@ import os
 import pathlib
 import subprocess
 import sys
+import time
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, cluster, guarded, remoting, topic_fields, wait_for
+from tests.harness import Broker, case, cluster, guarded, remoting, topic_fields, wait_for
 from tests.harness.audit import read_all
 from tests.harness.pop_client import texts
 from tests.harness.raft_group import CALM, Group
+from tests.tool.support import Site
 
 
 class Producer:
@@ -66,26 +68,57 @@ def master_lost(ctx):
     producer.wait_printed(f"server is back server={old.address}")
 
 
-@case("key-waits-for-its-lone-broker")
-def lone_restart(ctx):
-    """The broker leaves the route while it is down. The other one does not get the message."""
-    namesrv = NameServer(ctx).start()
-    brokers = [Broker(ctx, namesrv, config={"broker": {"name": f"broker-{x}"}}).start() for x in "ab"]
-    for broker in brokers:
-        broker.create_topic("T", 1)
-    with namesrv.client() as c:
-        wait_for("both are in the route", lambda: len((c.route("T") or {}).get("brokerDatas", ())) == 2)
-    producer = Producer(ctx, namesrv, "--sharding-key", "k")
+def keyed_site(ctx):
+    """A running producer whose key has its queue on `home`."""
+    site = Site(ctx, ("broker-a", "broker-b"))
+    site("topic", "create", "T", "--queues", 1)
+    site.wait_flawless()  # by which the brokers remember each other
+    producer = Producer(ctx, site.namesrv, "--sharding-key", "k")
     producer.send("before")
     producer.wait_printed("SEND_OK")
-    (home,) = filter(bodies, brokers)
+    (home,) = filter(bodies, site.brokers)
+    (other,) = (broker for broker in site.brokers if broker is not home)
+    return site, producer, home, other
+
+
+def stop_with_a_send_waiting(producer, home):
     home.stop()
     producer.wait_printed(f"server lost server={home.address}")
     producer.send("meanwhile")
     producer.wait_printed("write_queues=1")
+
+
+@case("key-waits-for-its-lone-broker")
+def lone_restart(ctx):
+    """The broker leaves the route while it is down. The other one does not get the message."""
+    _, producer, home, _ = keyed_site(ctx)
+    stop_with_a_send_waiting(producer, home)
     home.start()
     producer.wait_printed("SEND_OK", 2)
     assert bodies(home) == ["before", "meanwhile"]
+
+
+@case("key-stays-until-forgotten")
+def key_stays(ctx):
+    """The send that waits goes to the other broker group as soon as the operator has decided."""
+    site, producer, home, other = keyed_site(ctx)
+    stop_with_a_send_waiting(producer, home)
+    time.sleep(2)  # in which the producer asks the other broker about it
+    assert bodies(other) == []
+    site("cluster", "forget", "broker-a" if home is site.broker else "broker-b")
+    producer.wait_printed("SEND_OK", 2)
+    assert bodies(other) == ["meanwhile"]
+
+
+@case("key-leaves-a-broker-without-the-topic")
+def key_leaves(ctx):
+    """The broker group returns with an empty store, so nobody would forget it."""
+    site, producer, home, other = keyed_site(ctx)
+    stop_with_a_send_waiting(producer, home)
+    Broker(ctx, site.namesrv, config={"broker": {"name": "broker-a" if home is site.broker else "broker-b"}}).start()
+    producer.wait_printed("has left the topic for good")
+    producer.wait_printed("SEND_OK", 2)
+    assert bodies(other) == ["meanwhile"]
 
 
 @case("causes-of-errors")

@@ -3,6 +3,7 @@ tenon_test(unit_sdk
   SOURCES
     allocation_test.cpp
     blocking_test.cpp
+    broadcasting_test.cpp
     checklist_test.cpp
     client_config_test.cpp
     client_test.cpp

@@ -616,7 +616,7 @@ TEST_SUITE("sdk/broadcasting") {
       const auto client = cluster.client(nullptr, client_options);
       const auto core = ConsumerCore::create(*client, options, [&](std::span<const MessageView>) {
                           ++received;
-                          return Ack::retry();  // failures are dropped
+                          return Ack::success();
                         }).value();
       client->add(core).value();
       core->start().value();

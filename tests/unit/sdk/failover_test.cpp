@@ -2,6 +2,7 @@
 // client is a day away, so whatever happens here is its reaction to a failure.
 #include "consumer/consumer_core.h"
 #include "fake_cluster.h"
+#include "paths.h"
 #include "producer/producer_core.h"
 
 #include "tenon/proto/message.h"
@@ -38,6 +39,7 @@ struct Replicated {
     ClientOptions o;
     o.route_refresh = 24h;
     o.heartbeat = 24h;
+    o.plugin_dirs = {tenon::test::plugin_dir()};
     client = cluster.client(clock, o);
     cluster.set_members({client->id()});
     producer = ProducerCore::create(*client, {.send_timeout = 60s}).value();
@@ -104,6 +106,43 @@ struct Replicated {
   std::shared_ptr<detail::ClientCore> client;
   std::shared_ptr<ProducerCore> producer;
   std::shared_ptr<ConsumerCore> consumer;
+};
+
+using Homes = std::vector<std::string>;
+
+/// A producer with keys, and topic T on the brokers a, b and c.
+struct Keyed : Replicated {
+  explicit Keyed(std::string_view kind)
+      : Replicated({"a", "b", "c"}) {
+    producer->stop();
+    const AutoBatchOptions batching;
+    producer = ProducerCore::create(*client,
+                                    {.group = "keyed",
+                                     .send_timeout = 60s,
+                                     .selector = kind == "plug-in" ? "tenon.selector.hash" : ""},
+                                    kind == "batching" ? &batching : nullptr)
+                   .value();
+    client->add(producer).value();
+  }
+  void route(const Homes& brokers) { cluster.add_topic("T", brokers, 1); }
+  /// The first lookup may have been under way before.
+  void refresh() const {
+    for (int i = 0; i < 2; ++i) {
+      client->routes().fetch_blocking("T").value();
+    }
+  }
+  /// Where three keys arrive. A timeout is the machine's, since a missing master is another error.
+  Homes homes() const {
+    Homes out;
+    for (const char* key : {"2", "3", "4"}) {
+      auto sent = start({.timeout = 300ms, .sharding_key = key}).get();
+      while (!sent && sent.error().is(Errc::kTimeout)) {
+        sent = start({.timeout = 300ms, .sharding_key = key}).get();
+      }
+      out.push_back(sent ? sent->queue.broker : "failed");
+    }
+    return out;
+  }
 };
 
 }  // namespace
@@ -199,25 +238,50 @@ TEST_SUITE("sdk/failover") {
     CHECK(keyed.get().error().is(Errc::kCancelled));
   }
 
-  TEST_CASE("keys stay for 5 s when a lone broker fails and leaves the route") {
-    tenon::ManualClock clock;
-    Replicated f({"a", "b"}, &clock);
-    REQUIRE(f.start().get().has_value());
-    f.fail_at("b:10911", Outcome::fail(tenon::Errc::kNotReady));
-    f.cluster.remove_topic("T");
-    f.cluster.add_topic("T", {"a"}, 1);
-    for (int i = 0; i < 2; ++i) {
-      CHECK(f.start().get().value().queue.broker == "a");
+  TEST_CASE("no key moves while a broker group is down, and only its own keys fail") {
+    for (const char* down : {"a", "b"}) {  // a keeps its slave in the route, and b leaves it
+      for (const std::string_view kind : {"plain", "batching", "plug-in"}) {
+        CAPTURE(down);
+        CAPTURE(kind);
+        Keyed f(kind);
+        const auto before = f.homes();
+        REQUIRE(before == Homes{"c", "a", "b"});
+        f.route(down == std::string("a") ? Homes{"a", "b", "c"} : Homes{"a", "c"});
+        if (down == std::string("a")) {
+          f.cluster.set_replicas("a", {{1, kNew}});
+        }
+        f.refresh();
+        Homes expected = before;
+        std::ranges::replace(expected, std::string(down), std::string("failed"));
+        CHECK(f.homes() == expected);
+        CHECK(f.start().get().has_value());
+        f.route({"a", "b", "c"});
+        f.refresh();
+        CHECK(f.homes() == before);
+      }
     }
-    REQUIRE(eventually([&] { return f.client->routes().cached("T")->masterless; }));
-    f.cluster.tick();
-    auto keyed = f.start({.sharding_key = "k"});
-    f.cluster.tick();
-    CHECK(keyed.wait_for(0s) == std::future_status::timeout);
-    clock.advance_ms(Failover::kElection.count());
-    f.client->timers().run_due();
-    CHECK(keyed.get().value().queue.broker == "a");
-    CHECK_FALSE(f.client->routes().cached("T")->masterless);
+  }
+
+  TEST_CASE("the program's selector keeps seeing the queues of a broker group that is down") {
+    Keyed f("plain");
+    REQUIRE(f.start().get().has_value());
+    f.route({"a", "c"});
+    f.refresh();
+    const Selector third = [](std::span<const Queue>, const Message&) { return 2; };
+    CHECK(f.start({.select = &third}).get().value().queue.broker == "c");
+  }
+
+  TEST_CASE("keys leave a broker group that takes no sends, or a topic that has moved altogether") {
+    Keyed f("plain");
+    REQUIRE(f.start().get().has_value());
+    f.cluster.add_topic("T", {"a", "b", "c"}, 1, tenon::proto::kPermRead);
+    f.refresh();
+    f.route({"a"});
+    f.refresh();
+    CHECK(f.homes() == Homes{"a", "a", "a"});
+    f.route({"d"});
+    f.refresh();
+    CHECK(f.homes() == Homes{"d", "d", "d"});
   }
 
   TEST_CASE("lookups are bounded however many sends wait, and the timeout holds") {

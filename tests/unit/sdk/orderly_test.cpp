@@ -120,12 +120,15 @@ TEST_SUITE("sdk/orderly") {
     CHECK(proto::find_property(sent[0].properties, "UNIQ_KEY") == "id0");
   }
 
-  TEST_CASE("-1 attempts is endless, and only for orderly consumers") {  // client §14.43
+  TEST_CASE("attempts are endless by default, or with -1") {  // client §14.43
     Fixture f;
-    f.options.max_attempts = -1;
-    CHECK_FALSE(ConsumerCore::create(*f.client, f.options, [](std::span<const MessageView>) {
-                  return Ack::success();
-                }).has_value());
+    SUBCASE("by default") {}
+    SUBCASE("with -1, which a concurrent member of a cluster may not have") {
+      f.options.max_attempts = -1;
+      CHECK_FALSE(ConsumerCore::create(*f.client, f.options, [](std::span<const MessageView>) {
+                    return Ack::success();
+                  }).has_value());
+    }
     f.cluster.put(kQueue, "bad");
     std::atomic<int> calls{0};
     f.start([&](std::span<const MessageView>) {

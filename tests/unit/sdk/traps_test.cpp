@@ -90,32 +90,6 @@ std::int32_t tag_hash(const std::string& tag) {
 }  // namespace
 
 TEST_SUITE("sdk/traps") {
-  TEST_CASE("a broadcast message that fails is not sent back and not held: it is gone") {
-    Member m;  // client §11 L5
-    const auto root =
-        std::filesystem::temp_directory_path() / ("tenon_sdk_traps_" + std::to_string(getpid()));
-    std::filesystem::remove_all(root);
-    ClientOptions o;
-    o.instance_name = "viewer";
-    m.client = m.cluster.client(nullptr, o);
-    m.options.mode = GroupMode::kBroadcasting;
-    m.options.local_offset_dir = root.string();
-    m.cluster.put(kQueue, "x");
-    std::atomic<int> calls{0};
-    m.start([&](std::span<const MessageView>) {
-      ++calls;
-      return Ack::retry();
-    });
-    CHECK(eventually([&] { return calls.load() == 1; }));
-    m.stop();
-    CHECK(calls.load() == 1);
-    CHECK(m.cluster.requests(RequestCode::kConsumerSendMsgBack).empty());
-    detail::LocalOffsets offsets(root.string(), m.client->id(), "g");
-    REQUIRE(offsets.load().has_value());
-    CHECK(offsets.get(kQueue) == 1);
-    std::filesystem::remove_all(root);
-  }
-
   TEST_CASE("hashes are those of Java: UTF-16 units, 32 bits that wrap, with their sign") {
     CHECK(tag_hash("TagA") == 2598919);                        // client §11 L8, D5
     CHECK(tag_hash("\xE6\xA0\x87\xE7\xAD\xBE") == 857175);     // U+6807 U+7B7E

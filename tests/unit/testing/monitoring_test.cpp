@@ -151,6 +151,21 @@ TEST_SUITE("sdk/events") {
     CHECK(warnings.count("group=c topic=T id=" + id + " reason=\"no database\"") == 2);
   }
 
+  TEST_CASE("a consumer group that is missing is an event, and the error of close()") {
+    WatchedRig rig;
+    rig.broker.inject({.on = Call::kPull, .times = -1, .code = 26, .remark = "no such group"});
+    auto options = member<PullConsumerOptions>();
+    options.auto_commit = true;
+    options.pull_error_delay = 10ms;
+    auto consumer = PullConsumer::open(rig.client, options).value();
+    CHECK(rig.first(EventKind::kGroupMissing)
+              .text()
+              .starts_with("consumer group does not exist group=c topic=T"));
+    REQUIRE(eventually([&] { return rig.broker.requests(Call::kPull) >= 10; }));
+    CHECK(rig.of(EventKind::kGroupMissing).size() == 1);
+    CHECK(consumer.close().error().response == 26);
+  }
+
   TEST_CASE("a denial that lasts is one warning") {
     const Warnings warnings;
     Rig rig;

@@ -20,6 +20,7 @@ enum class EventKind : std::uint8_t {
   /// A transaction's commit has failed after its send had returned. With `outcome_unknown` a check-back
   /// may still deliver the message; without, the broker has rejected the commit for good.
   kTransactionUnconfirmed,
+  kGroupMissing,  ///< a broker lacks the consumer group and does not create it, so it delivers nothing
 };
 
 /// Members that do not apply to it are empty.

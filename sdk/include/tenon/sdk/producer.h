@@ -81,7 +81,7 @@ struct AutoBatchOptions {
 
 /// Chooses a queue: gets the writable queues in the order all clients see (broker, then id) and
 /// returns an index into them. Called on the sending thread. A negative or too large index fails the
-/// send.
+/// send. The queues of a broker group that is down stay in the list, so that no choice moves.
 using Selector = std::function<int(std::span<const Queue> queues, const Message& message)>;
 
 /// Index that Java's SelectMessageQueueByHash gives for a string argument, for keeping order

@@ -59,7 +59,7 @@ struct Subscription {
 
 enum class GroupMode : std::uint8_t {
   kClustering,   ///< each message to one member
-  kBroadcasting  ///< each message to every member; offsets in a local file, failures are dropped
+  kBroadcasting  ///< each message to every member; offsets and retries are its own
 };
 
 /// The queues of a topic, to be shared among the members of a group. All members see the same.
@@ -95,12 +95,14 @@ struct PushConsumerOptions {
   std::size_t cached_max_mib = 100;        ///< per queue; 1 to 1024
   std::int64_t cached_max_span = 2000;     ///< between first and last cached offset; 1 to 65535
   std::chrono::milliseconds pull_interval{0};
-  int max_attempts = 16;  ///< retries before a message goes to the dead letter queue; orderly: -1
-                          ///< for endless, and then one bad message stops its queue for good
-  std::chrono::milliseconds suspend_delay{1'000};  ///< orderly: a queue pauses so long after
-                                                   ///< OrderAck::suspend(); 10 ms to 30 s
+  /// Retries before a message goes to the dead letter queue; a concurrent broadcasting consumer drops
+  /// it then. -1: endless, only for an orderly or broadcasting consumer, whose queue one bad message
+  /// can then stop. 0: endless for those two, and 16 for others.
+  int max_attempts = 0;
+  /// The pause after OrderAck::suspend(), and before a broadcasting consumer's retry; 10 ms to 30 s.
+  std::chrono::milliseconds suspend_delay{1'000};
   std::chrono::milliseconds consume_timeout{15 * 60 * 1000};  ///< a message that a listener holds
-                                                              ///< longer is sent back
+                                                              ///< longer is sent back; clustering
   std::chrono::milliseconds offset_interval{5'000};           ///< offsets are committed so often
   std::chrono::milliseconds rebalance_interval{20'000};
   std::chrono::milliseconds pull_error_delay{1'000};
@@ -116,12 +118,13 @@ class Ack {
  public:
   static Ack success() noexcept { return Ack(-1, 0); }
   /// All of the batch again later. 0: after 10 s, 30 s, 1 m … by attempt; n: that delay level.
+  /// Broadcasting: after PushConsumerOptions::suspend_delay, whatever the level.
   static Ack retry(int delay_level = 0) noexcept { return Ack(0, delay_level); }
   /// The first `done` messages are done, the rest comes again later.
   static Ack partial(std::size_t done, int delay_level = 0) noexcept {
     return Ack(static_cast<std::int64_t>(done), delay_level);
   }
-  /// All of the batch to the dead letter queue at once.
+  /// All of the batch to the dead letter queue at once. A broadcasting consumer drops it.
   static Ack dead_letter() noexcept { return Ack(0, -1); }
 
   std::size_t done(std::size_t size) const noexcept {
@@ -146,9 +149,9 @@ class OrderAck {
   /// Done, and everything held before it.
   static OrderAck success() noexcept { return OrderAck(Kind::kSuccess, {}); }
   /// The whole batch again after this pause, before anything else of the queue. Zero:
-  /// PushConsumerOptions::suspend_delay. After max_attempts the batch goes to the retry topic, and
-  /// from there to the dead letter queue, so that the queue goes on and later messages overtake it.
-  /// That is an EventKind::kMessageGivenUp. With max_attempts -1 the order holds for ever.
+  /// PushConsumerOptions::suspend_delay. It comes again for ever, unless max_attempts is set. After
+  /// so many it goes to the retry topic, and from there to the dead letter queue, so that the queue
+  /// goes on and later messages overtake it. That is an EventKind::kMessageGivenUp.
   static OrderAck suspend(std::chrono::milliseconds pause = {}) noexcept {
     return OrderAck(Kind::kSuspend, pause);
   }
