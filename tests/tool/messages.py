@@ -63,15 +63,15 @@ def failed_write(ctx):
 
 @case("consume-blocked-pipe")
 def blocked_pipe(ctx):
-    """SIGTERM ends a consumer whose reader does not read; what is whole in the pipe is committed."""
+    """SIGTERM ends a consumer whose reader has stopped reading; only what it has read is committed."""
     site = Site(ctx)
-    site.fill("T", [b"x" * 9999] * 50)
-    consumer = site.start("consume", "-t", "T", "-g", "g", "--lines", stdout=subprocess.PIPE)
-    wait_for("output", lambda: struct.unpack("i", fcntl.ioctl(consumer.stdout, termios.FIONREAD, b"0000"))[0] > 20000)
+    site.fill("T", [b"x" * 99] * 50)
+    consumer = site.start("consume", "-t", "T", "-g", "g", "--lines", stdout=subprocess.PIPE, bufsize=0)
+    assert [len(consumer.stdout.read(100)) for _ in range(2)] == [100, 100]
+    wait_for("output", lambda: struct.unpack("i", fcntl.ioctl(consumer.stdout, termios.FIONREAD, b"0000"))[0] > 0)
     consumer.send_signal(signal.SIGTERM)
     assert consumer.wait(HANG) == 0
-    whole = consumer.stdout.read().count(b"\n")
-    assert 2 <= whole < 50 and (site.committed("g", "T"), site.retried("g")) == (whole, 0)
+    assert (site.committed("g", "T"), site.retried("g")) == (2, 0)
 
 
 @case("consume-rejected")
@@ -129,9 +129,8 @@ def text_stays_text(ctx):
         assert len(lines) == count and all(line.isprintable() for line in lines), lines
         assert r'body="one\n\"two\"\\\n"' in lines[0], lines[0]
     first, second = site("peek", "-t", "T").out.splitlines()
-    assert r'tag="a\u001b[2J\nbroker-a:0 offset=9 id=forged\u009b\u202e"' in first and second.endswith(
-        'body="x' + "é" * 99 + '…"'
-    )
+    assert r'tag="a\u001b[2J\nbroker-a:0 offset=9 id=forged\u009b\u202e"' in first
+    assert second.endswith('body="x' + "é" * 150 + '"')
     assert site("--json", "peek", "-t", "T").out.replace("\n", "").isprintable()
     assert site.lines("peek", "-t", "T")[0]["tag"] == FORGED
     heartbeat = json.dumps(
@@ -180,6 +179,10 @@ def send_lines(ctx):
     site("topic", "create", "T", "--queues", 1)
     assert len(site.lines("send", "-t", "T", "--lines", stdin=b"\xef\xbb\xbfone\r\n\n two \nthree")) == 3
     assert site("peek", "-t", "T", "--lines").stdout == b"one\n two \nthree\n"
+    site("topic", "create", "Ends", "--queues", 1)
+    for text in (b"a\rb\r\rc\r", b"d\ne\rf\n", b"g\r\nh\ri\r\n"):
+        site("send", "-t", "Ends", "--lines", stdin=text)
+    assert [m["body"] for m in site.lines("peek", "-t", "Ends")] == ["a", "b", "c", "d", "e\rf", "g", "h\ri"]
     assert "UTF-16" in site("send", "-t", "T", "--lines", stdin="a\nb\n".encode("utf-16"), code=1).err
     stopped = site(
         "send", "-t", "T", "--lines", stdin=b"four\n" + os.urandom(200_000).hex().encode() + b"\nsix\n", code=1

@@ -2,12 +2,15 @@
 #include "tenon/ops/changes.h"
 #include "tenon/ops/lite_topics.h"
 #include "tenon/ops/status.h"
+#include "tenon/ops/waiting.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/seek.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 namespace tenon::ops {
@@ -132,6 +135,68 @@ bool moves_lite_topics(const Cluster& cluster,
   });
 }
 
+/// Retries that wait for their time. There may be more than one page lists, and RocketMQ lists none.
+std::vector<std::int64_t> retry_times(Cluster cluster, const OffsetChange& change) {
+  constexpr std::size_t kRetriesListedMax = 1'000;
+  const auto list = list_waiting(cluster,
+                                 {.topic = change.topic,
+                                  .state = "retry_waiting",
+                                  .limit = kRetriesListedMax,
+                                  .body = {.max_bytes = 0}});
+  std::vector<std::int64_t> times;
+  if (list.has_value()) {
+    for (const WaitingMessage& waiting : list.value().messages) {
+      if (waiting.group == change.group) {
+        times.push_back(waiting.due_ms);
+      }
+    }
+  }
+  return times;
+}
+
+/// A retry is a copy in another topic, so no reset of its own topic skips it.
+std::vector<std::string> retries_left(const Cluster& cluster,
+                                      const OffsetChange& change,
+                                      const std::vector<QueueProgress>& consumed) {
+  std::vector<std::string> notes;
+  std::map<std::string, std::int64_t> due;
+  for (const QueueProgress& p : consumed) {
+    if (p.topic.starts_with(proto::kRetryPrefix) && p.lag > 0) {
+      due[p.topic] += p.lag;
+    }
+  }
+  for (const auto& [topic, count] : due) {
+    notes.push_back(
+        fmt::format("due retries are not skipped: {}, of any topic; to skip them, also reset topic "
+                    "{} to its end",
+                    count,
+                    topic));
+  }
+  if (const auto times = retry_times(cluster, change); !times.empty()) {
+    using std::chrono::milliseconds;
+    const auto wait = std::chrono::ceil<std::chrono::seconds>(
+        milliseconds(std::ranges::max(times)) -
+        std::chrono::system_clock::now().time_since_epoch());
+    notes.push_back(
+        fmt::format("waiting retries are not skipped: at least {}, due within {} s; to skip them, "
+                    "keep the consumers stopped until then, and reset topic {} to its end",
+                    times.size(),
+                    std::max<std::int64_t>(wait.count(), 1),
+                    std::string(proto::kRetryPrefix) + change.group));
+  }
+  return notes;
+}
+
+/// Shown with the plan, and again when it is carried out.
+void add_lasting_warnings(Plan& plan, const std::vector<std::string>& notes) {
+  plan.warnings.insert(plan.warnings.end(), notes.begin(), notes.end());
+  auto& last = plan.steps.back().run;
+  last = [run = last, notes](Cluster& cluster, Outcome& outcome) {
+    outcome.warnings.insert(outcome.warnings.end(), notes.begin(), notes.end());
+    return run(cluster, outcome);
+  };
+}
+
 }  // namespace
 
 Result<Plan> plan_reset(Cluster& cluster, const OffsetChange& change) {
@@ -178,6 +243,11 @@ Result<Plan> plan_reset(Cluster& cluster, const OffsetChange& change) {
                                     change,
                                     move.targets,
                                     !consumed.empty()));
+  }
+  const bool skips = (change.time_ms < 0 && !change.offset) ||
+                     std::ranges::any_of(moves, [](const auto& m) { return m.second.skipped > 0; });
+  if (skips && !plan.steps.empty() && !change.topic.starts_with(proto::kRetryPrefix)) {
+    add_lasting_warnings(plan, retries_left(cluster, change, consumed));
   }
   return plan;
 }

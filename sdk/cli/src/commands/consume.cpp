@@ -24,7 +24,7 @@ namespace {
 
 struct ConsumeCommand {
   std::string topic{};
-  std::string group = kDefaultGroup;
+  std::string group{};
   FilterOptions filter{};
   std::string from = "first";
   std::string allocator{};
@@ -93,7 +93,7 @@ sdk::ClientOptions member_options(const ConsumeCommand& o) {
   sdk::ClientOptions options;
   if (o.broadcast) {
     options.instance_name = kBroadcastInstance;
-  } else if (o.group == kDefaultGroup) {
+  } else if (is_default_group(o.group)) {
     options.instance_name = reader_instance(o.topic);
   }
   return options;
@@ -114,7 +114,7 @@ sdk::PushConsumerOptions consumer_options(const ConsumeCommand& o) {
   }
   options.mode = o.broadcast ? sdk::GroupMode::kBroadcasting : sdk::GroupMode::kClustering;
   options.allocator = o.allocator;
-  if (o.group == kDefaultGroup && o.allocator.empty()) {
+  if (is_default_group(o.group) && o.allocator.empty()) {
     options.allocate = share_among_readers;
   }
   options.batch_max = 1;
@@ -131,11 +131,12 @@ std::uint64_t consume_pushed(Context& context, const ConsumeCommand& o, const En
   check_may_consume(client, o);
 
   std::uint64_t written = 0;
+  const PacedOutput output;
   std::optional<sdk::Error> problem;
   std::optional<sdk::PushConsumer> consumer;
   const auto listener = [&](std::span<const sdk::MessageView> one) {
     try {
-      if (write_output(message_output(context, o.format, one.front()), ended)) {
+      if (output.write(message_output(context, o.format, one.front()), ended)) {
         ++written;
         return sdk::Ack::success();
       }
@@ -166,14 +167,12 @@ bool is_lasting(const sdk::Error& error) {
 }
 
 /// A message that cannot be written becomes visible at once.
-bool write_or_return(Context& context,
-                     const ConsumeCommand& o,
-                     const Ended& ended,
+bool write_or_return(const std::function<bool(const sdk::MessageView&)>& write,
                      sdk::PopConsumer& consumer,
                      sdk::Delivery& delivery) {
   const auto give_back = [&] { (void)consumer.set_invisible(delivery, {}).has_value(); };
   try {
-    if (write_output(message_output(context, o.format, delivery.message), ended)) {
+    if (write(delivery.message)) {
       return true;
     }
   } catch (const sdk::ResultError&) {
@@ -197,6 +196,10 @@ std::uint64_t consume_popped(Context& context, const ConsumeCommand& o, const En
                                           .fifo = o.fifo})
                       .value();
   std::uint64_t written = 0;
+  const PacedOutput output;
+  const auto write = [&](const sdk::MessageView& message) {
+    return output.write(message_output(context, o.format, message), ended);
+  };
   std::string noted;
   const auto note = [&noted](const sdk::Error& error) {
     if (std::exchange(noted, error.text()) != error.text()) {
@@ -212,7 +215,7 @@ std::uint64_t consume_popped(Context& context, const ConsumeCommand& o, const En
       note(received.error());
     } else if (!received->empty()) {
       sdk::Delivery& delivery = received->front();
-      if (!write_or_return(context, o, ended, consumer, delivery)) {
+      if (!write_or_return(write, consumer, delivery)) {
         break;
       }
       ++written;
@@ -224,7 +227,10 @@ std::uint64_t consume_popped(Context& context, const ConsumeCommand& o, const En
   return written;
 }
 
-int consume(Context& context, const ConsumeCommand& o) {
+int consume(Context& context, ConsumeCommand o) {
+  if (o.group.empty()) {
+    o.group = default_group(o.filter.type, o.filter.expression);
+  }
   const auto begin = std::chrono::steady_clock::now();
   const auto timed_out = [&] {
     const auto spent = std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -248,13 +254,17 @@ void add_consume(CLI::App& app, Context& context) {
   CLI::App* c = app.add_subcommand(
       "consume", "Join a consumer group and print messages until Ctrl-C (JSON: one object a line)");
   c->add_option("--topic,-t", o->topic, "Topic")->required();
-  c->add_option("--group,-g", o->group, "Consumer group; its members share the queues")
-      ->capture_default_str();
+  c->add_option("--group,-g",
+                o->group,
+                "Consumer group; its members share the queues. Default: tenon_cli_consumer, or one "
+                "for each filter")
+      ->check(
+          [](const std::string& name) { return std::string(name.empty() ? "it is empty" : ""); });
   add_filter_options(*c, o->filter);
   c->add_option("--from",
                 o->from,
-                "Where a new consumer group starts; last skips a queue's backlog only if its first "
-                "message has expired")
+                "Where a new consumer group starts; last skips only what is older than the group, "
+                "and only in a queue whose first message has expired")
       ->capture_default_str()
       ->check(CLI::IsMember({"first", "last"}));
   c->add_flag("--broadcast", o->broadcast, "Every member gets every message");

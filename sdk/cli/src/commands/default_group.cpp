@@ -1,5 +1,9 @@
 #include "commands/default_group.h"
 
+#include "tenon/base/crc32.h"
+#include "tenon/base/endian.h"
+#include "tenon/base/text.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -11,6 +15,7 @@
 namespace tenon::app {
 namespace {
 
+constexpr std::string_view kDefaultGroup = "tenon_cli_consumer";
 constexpr std::string_view kTopicMark = "#topic=";
 
 bool reads_topic(std::string_view member, std::string_view topic) {
@@ -18,6 +23,21 @@ bool reads_topic(std::string_view member, std::string_view topic) {
 }
 
 }  // namespace
+
+std::string default_group(std::string_view filter_type, std::string_view expression) {
+  expression = trim_blanks(expression);
+  if (filter_type == sdk::FilterKind::kTag && (expression.empty() || expression == "*")) {
+    return std::string(kDefaultGroup);
+  }
+  const std::string filter = fmt::format("{} {}", filter_type, expression);
+  return fmt::format("{}_{:08x}", kDefaultGroup, crc32(as_bytes(filter)));
+}
+
+bool is_default_group(std::string_view group) {
+  constexpr std::size_t kFilterSuffixChars = 9;
+  return group == kDefaultGroup || (group.size() == kDefaultGroup.size() + kFilterSuffixChars &&
+                                    group.starts_with(fmt::format("{}_", kDefaultGroup)));
+}
 
 std::string reader_instance(std::string_view topic) {
   return fmt::format("{}#{}{}{}",

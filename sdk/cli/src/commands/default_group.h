@@ -1,4 +1,4 @@
-// The consumer group of `tenon consume` without --group. Its members read different topics, and a
+// The consumer groups of `tenon consume` without --group. Their members read different topics, and a
 // broker lists only their client ids. So each names its topic there, and shares queues only with the
 // readers of that topic.
 #pragma once
@@ -11,9 +11,12 @@
 
 namespace tenon::app {
 
-inline constexpr const char* kDefaultGroup = "tenon_cli_consumer";
 /// The same at every start, because it names the local offset file.
 inline constexpr const char* kBroadcastInstance = "tenon_cli";
+
+/// Each filter has its own, because a consumer group passes over what its filter does not match.
+std::string default_group(std::string_view filter_type, std::string_view expression);
+bool is_default_group(std::string_view group);
 
 /// A unique instance name for a member that reads this topic.
 std::string reader_instance(std::string_view topic);

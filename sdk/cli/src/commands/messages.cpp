@@ -2,28 +2,36 @@
 
 #include "remote/explain.h"
 
+#include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/text.h"
 #include "tenon/ops/changes.h"
+#include "tenon/proto/base64.h"
 #include "tenon/proto/properties.h"
 
 #include <fmt/format.h>
 
 #include <string_view>
 
+#include <unistd.h>
+
 namespace tenon::app {
 namespace {
 
-/// Longest part of a body that is shown to people.
+/// Longest part of a body that is shown on a terminal.
 constexpr std::size_t kShownBytes = 200;
 
+/// A file or a pipe gets all of it: it may be the only copy that anybody reads.
 std::string body_text(const ops::Message& message) {
+  static const bool shortens = ::isatty(STDOUT_FILENO) == 1;
   if (message.binary) {
-    return fmt::format("{}{}",
+    return fmt::format("{}{}{}",
                        ops::counted(message.body_bytes, "byte"),
-                       message.damaged ? " that cannot be decompressed" : "");
+                       message.damaged ? " that cannot be decompressed" : "",
+                       shortens ? "" : " base64=" + proto::base64(as_bytes(message.body)));
   }
-  std::string_view shown = std::string_view(message.body).substr(0, kShownBytes);
+  std::string_view shown =
+      std::string_view(message.body).substr(0, shortens ? kShownBytes : message.body.size());
   while (!is_utf8(shown)) {  // cut inside a character
     shown.remove_suffix(1);
   }

@@ -69,14 +69,32 @@ Result<std::string> Input::all(std::size_t max_bytes) {
   return std::move(buffer_);
 }
 
+Result<> Input::finish_line_end(std::size_t max_bytes) {
+  if (!std::exchange(after_return_, false)) {
+    return ok();
+  }
+  if (!ended_ && taken_ == buffer_.size()) {
+    TENON_TRY(fill(max_bytes));
+  }
+  if (std::string_view(buffer_).substr(taken_).starts_with('\n')) {
+    has_line_feeds_ = true;
+    ++taken_;
+  }
+  return ok();
+}
+
 Result<std::optional<std::string>> Input::line(std::size_t max_bytes) {
-  while (!ended_ && buffer_.find('\n', taken_) == std::string::npos) {
+  TENON_TRY(finish_line_end(max_bytes));
+  const std::string_view ends = has_line_feeds_ ? "\n" : "\r\n";
+  while (!ended_ && buffer_.find_first_of(ends, taken_) == std::string::npos) {
     TENON_TRY(fill(max_bytes));
   }
   if (taken_ == buffer_.size()) {
     return std::optional<std::string>();
   }
-  const std::size_t end = std::min(buffer_.find('\n', taken_), buffer_.size());
+  const std::size_t end = std::min(buffer_.find_first_of(ends, taken_), buffer_.size());
+  after_return_ = buffer_[end] == '\r';
+  has_line_feeds_ = has_line_feeds_ || buffer_[end] == '\n';
   std::string_view text = std::string_view(buffer_).substr(taken_, end - taken_);
   taken_ = std::min(end + 1, buffer_.size());
   if (std::exchange(first_line_, false)) {
