@@ -84,7 +84,8 @@ Result<Reply> delete_group_list(const GroupDeps& s, const Request& request) {
 
 Result<Reply> get_group(const GroupDeps& s, const Request& request) {
   TENON_TRY(const auto name, need_text(request.command, "group"));
-  const GroupPtr group = s.groups.find_or_create(name);
+  const GroupPtr group =
+      group_of_consumer(s.groups, s.topics, name, {request.command.field("consumes").value_or("")});
   if (group == nullptr) {
     return Reply::error(Code::kSubscriptionGroupNotExist,
                         fmt::format(remark::kGroupNotExist, name));

@@ -7,6 +7,8 @@
 #include "requests/send.h"
 #include "requests/settled_reply.h"
 #include "stats/stats.h"
+#include "tables/groups.h"
+#include "tables/topics.h"
 
 #include "tenon/host/interceptors.h"
 
@@ -135,6 +137,12 @@ Reply serve_deferrable(const ClaimDeps& s, const Request& request) {
   later.clearance = clearance;
   if (s.features.claims().at(c.code).claim.polls) {
     later.permit = permit_of(s.interceptors, c, request.connection->peer());
+    // The feature would create the consumer group without regard to the topic.
+    const std::string_view group = c.field("consumerGroup").value_or("");
+    const std::string_view topic = c.field("topic").value_or("");
+    if (s.groups.published().get()->get(group) == nullptr && s.topics.find(topic) != nullptr) {
+      group_of_consumer(s.groups, s.topics, group, {topic});
+    }
   }
   return serve_claimed(s, request, nullptr, std::move(later));
 }

@@ -182,7 +182,7 @@ Task<Status> Catalog::load_topic(const Caller& caller, const std::string& name, 
   if (before == nullptr && (found.code != Code::kSuccess || route.has_error())) {
     co_return Status{pb::INTERNAL_SERVER_ERROR, "no route from a name server: " + found.remark};
   }
-  const auto topic = std::make_shared<Topic>(before != nullptr ? *before : Topic());
+  const auto topic = std::make_shared<Topic>(before != nullptr ? *before : Topic{.name = name});
   if (found.code == Code::kSuccess && route.has_value()) {
     topic->brokers = brokers_of(route.value());
   }
@@ -210,6 +210,9 @@ Task<Status> Catalog::load_group(const Caller& caller,
                                  std::optional<Group>& out) {
   Request request(proto::RequestCode::kGetSubscriptiongroupConfig);
   request.set("group", name);
+  if (topic != nullptr) {
+    request.set("consumes", topic->name);
+  }
   const Command config = co_await caller.ask(broker_of(topic), std::move(request));
   // Whether a group that is not there gets created is for the master to say, at the first receive.
   if (config.code != proto::ResponseCode::kSuccess &&

@@ -27,6 +27,7 @@ struct Topic {
   const BrokerQueues* find(std::string_view broker_name) const noexcept;
   bool accepts(pb::MessageType message_type) const noexcept;
 
+  std::string name{};
   std::vector<BrokerQueues> brokers{};  ///< by name
   std::string type{};                   ///< the attribute message.type
   std::vector<pb::MessageType> accepted{};
@@ -81,7 +82,8 @@ class Catalog {
   /// Asks, which also shows whether the caller may use it. While the name servers do not respond,
   /// the last route stays. The arguments must live until the task ends.
   Task<Status> load_topic(const Caller& caller, const std::string& name, TopicPtr& out);
-  /// @param topic  one that the group consumes, to find a broker that has the group; or null
+  /// @param topic  one that the group consumes, to find a broker that has the group; or null.
+  ///               A new group is FIFO if the topic is.
   Task<Status> load_group(const Caller& caller,
                           const std::string& name,
                           const Topic* topic,

@@ -135,6 +135,24 @@ void repeat_for_node_js(Loop& loop, const Caller& caller, const pb::TelemetryCom
   }
 }
 
+/// Of a consumer's topics, the one that decides what a new consumer group is: a FIFO topic, or the first.
+Task<Status> load_deciding_topic(Catalog& catalog,
+                                 const Caller& caller,
+                                 const pb::Settings& settings,
+                                 TopicPtr& out) {
+  Status status;
+  for (const auto& entry : settings.subscription().subscriptions()) {
+    TopicPtr topic = out != nullptr ? catalog.known_topic(caller, entry.topic().name()) : nullptr;
+    if (topic == nullptr) {
+      status = co_await catalog.load_topic(caller, entry.topic().name(), topic);
+    }
+    if (out == nullptr || (topic != nullptr && topic->type == "FIFO")) {
+      out = topic;
+    }
+  }
+  co_return status;
+}
+
 }  // namespace
 
 Exchange announce(Context& context, const Caller& caller) {
@@ -162,15 +180,11 @@ Task<Status> telemetry(Context& context,
   }
   pb::Settings& settings = *request.mutable_settings();
   Status status = check_settings(settings);
-  const auto& subscriptions = settings.subscription().subscriptions();
   std::optional<Group> group;
   if (!status.failed() && settings.has_subscription()) {
     TopicPtr topic;
-    if (!subscriptions.empty()) {
-      const std::string& name = subscriptions[0].topic().name();
-      [[maybe_unused]] const Status missing_is_no_error =
-          co_await context.catalog.load_topic(caller, name, topic);
-    }
+    [[maybe_unused]] const Status missing_is_no_error =
+        co_await load_deciding_topic(context.catalog, caller, settings, topic);
     const std::string& name = settings.subscription().group().name();
     status = co_await context.catalog.load_group(caller, name, topic.get(), group);
   } else if (!status.failed()) {
