@@ -19,6 +19,7 @@ tenon_library(feature_pop LAYER 5
     src/lite_queues.cpp
     src/lite_reaper.cpp
     src/loader.cpp
+    src/member_filter.cpp
     src/place.cpp
     src/polls.cpp
     src/pop_service.cpp
@@ -26,9 +27,11 @@ tenon_library(feature_pop LAYER 5
     src/receive.cpp
     src/request_modes.cpp
     src/requests.cpp
+    src/retry_mover.cpp
     src/settle.cpp
     src/shard.cpp
     src/skips.cpp
+    src/sorter.cpp
     src/strategies.cpp
     src/sweeper.cpp
     src/reconcile.cpp

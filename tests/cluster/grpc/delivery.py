@@ -271,7 +271,7 @@ def fifo_goes_back(ctx):
         expect(c.ack(group, *held[1:]))
         expect(c.change(group, held[0], 0))
         again = c.receive(name, group, wait=20, count=5, lease=lease)
-        assert [(int(m(4)), m(3, ATTEMPT)) for m in again] == [(0, 2), (1, 2), (2, 2), (3, 1), (4, 1)]
+        assert [(int(m(4)), m(3, ATTEMPT)) for m in again] == [(0, 2), (1, 1), (2, 1), (3, 1), (4, 1)]
 
 
 @case("delivery/lite-in-any-broker-group")

@@ -174,7 +174,7 @@ def fifo(ctx):
     b.wait_parked(1)
     b.ack(*remoting.records(again.body))
     repeated = a.finish(waiting)
-    assert [(r.offset, r.reconsume) for r in repeated] == [(2, 1), (3, 0), (4, 0), (5, 0)]
+    assert [(r.offset, r.reconsume) for r in repeated] == [(2, 0), (3, 0), (4, 0), (5, 0)]
 
 
 @case("fifo-goes-back")
@@ -190,7 +190,7 @@ def fifo_goes_back(ctx):
     assert [c.state(i) for i in range(3)] == ["IN_FLIGHT", "SETTLED", "SETTLED"] and c.pop() == []
     c.change(first[0])
     second = c.pop(4)
-    assert [(r.offset, r.reconsume) for r in second] == [(0, 1), (1, 1), (2, 1), (3, 0)]
+    assert [(r.offset, r.reconsume) for r in second] == [(0, 1), (1, 0), (2, 0), (3, 0)]
     done(c.batch_ack(second[1:3]))
     c.change(second[0])
     late = c.change(second[3])
@@ -226,11 +226,11 @@ def fifo_goes_back_over_settled(ctx):
         c.change(head, suspend="true")
         head, good = c.pop(2)
         assert numbers([head, good]) == [0, 4]
-    for _ in range(2):
-        c.ack(good)
-        c.change(head)
-        head, good = (c.pop(2) * 2)[:2]
-    assert head.offset == 5
+    c.ack(good)
+    c.change(head)
+    (last_attempt,) = c.pop(2)
+    c.change(last_attempt)
+    assert numbers([last_attempt, *c.pop(2)]) == [0, 4, 5]
     wait_for("two are dead", lambda: numbers(dead_letters(broker)) == [2, 0])
 
     other = Consumer(broker, "Other")

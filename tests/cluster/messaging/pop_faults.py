@@ -178,7 +178,7 @@ def raft_fifo_goes_back(ctx):
     c = Consumer(group[group.leader()], topic=TOPIC)
     assert [c.state(i) for i in range(3)] == ["IN_FLIGHT", "SETTLED", "SETTLED"] and c.pop() == []
     c.change(first)
-    assert [(r.offset, r.reconsume) for r in c.pop(5)] == [(0, 1), (1, 1), (2, 1), (3, 0), (4, 0)]
+    assert [(r.offset, r.reconsume) for r in c.pop(5)] == [(0, 1), (1, 0), (2, 0), (3, 0), (4, 0)]
 
 
 @case("fault-sync-pair")

@@ -12,9 +12,11 @@ from pathlib import Path
 
 from tests.harness import cluster, remoting, tool
 from tests.harness.pair import succeeds
+from tests.harness.pop_client import with_options
 from tests.harness.runner import FULL, case
 from tests.interop.lib import balancer, grpc_driver, grpc_sites
 from tests.interop.lib.grpc_driver import LANGUAGES, Driver
+from tests.interop.lib.grpc_releases import RELEASES
 from tests.interop.lib.grpc_scenarios import (
     FAIL_OVER,
     LEASES,
@@ -156,12 +158,20 @@ def behind_nginx(ctx, language):
         ctx.sub(name, *outcome)
 
 
+def rolling_release(ctx, language):
+    """A release adds a tag, and is rolled back and out again, for push, simple and FIFO consumers. The first consumer
+    of a FIFO topic gets it in order."""
+    site = grpc_sites.tenon(ctx, **with_options(lease="5s"))
+    play(ctx, site, [language], RELEASES)
+
+
 def of_each_language(name, function, **how):
     for language in LANGUAGES:
         case(f"{name}/{language}", **how)(functools.wraps(function)(functools.partial(function, language=language)))
 
 
 of_each_language("grpc", quick_pass, needs=("go",))
+of_each_language("grpc-release", rolling_release, needs=("go",), full=True, waits=True)
 of_each_language("grpc-fail-over", fail_over, full=True)
 of_each_language("grpc-leases", leases, full=True, waits=True)
 of_each_language("grpc-nginx", behind_nginx, full=True)

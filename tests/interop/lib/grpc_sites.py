@@ -97,11 +97,11 @@ def broker_config(port=None, name="broker-a"):
     )
 
 
-def tenon(ctx, groups=1, grpc=True):
-    """Lone brokers; the endpoint is that of the first."""
+def tenon(ctx, groups=1, grpc=True, **sections):
+    """Lone brokers, with these further sections; the endpoint is that of the first."""
     namesrv, port = NameServer(ctx).start(), free_port()
     brokers = [
-        Broker(ctx, namesrv, config=broker_config(port if grpc and i == 0 else None, f"broker-{i}")).start()
+        Broker(ctx, namesrv, config=broker_config(port if grpc and i == 0 else None, f"broker-{i}") | sections).start()
         for i in range(groups)
     ]
     return Site(f"127.0.0.1:{port}", namesrv.address, [broker.address for broker in brokers])

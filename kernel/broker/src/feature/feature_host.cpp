@@ -1,17 +1,20 @@
 #include "feature/feature_host.h"
 
 #include "client/clearance.h"
+#include "client/consumers.h"
 #include "client/permit.h"
 #include "client/producers.h"
 #include "pull/pull_engine.h"
 #include "tables/groups.h"
 #include "tables/topics.h"
 
+#include "tenon/abi/member_filters.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/host/pairs.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/command.h"
+#include "tenon/proto/offset_key.h"
 #include "tenon/record/convert.h"
 
 #include <algorithm>
@@ -216,6 +219,11 @@ void FeatureHost::config(std::uint32_t table, std::string_view name, const tenon
     visit_named(*d_.topics.published().get(), name, [&](const TopicPtr& t) { put(t->config()); });
   } else if (table == TENON_CONFIG_GROUP) {
     visit_named(*d_.groups.published().get(), name, [&](const GroupPtr& g) { put(*g); });
+  } else if (table == TENON_CONFIG_FILTERS) {
+    const auto [topic, group] = proto::split_offset_key(name);
+    for (const auto& one : d_.consumers.subscriptions_of(group, topic)) {
+      host::put_pair(out, one->expression_type, one->sub_string);
+    }
   }
 }
 

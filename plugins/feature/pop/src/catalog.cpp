@@ -4,6 +4,7 @@
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/json.h"
 #include "tenon/record/lmq.h"
+#include "tenon/record/queue_start.h"
 
 #include <algorithm>
 #include <array>
@@ -64,6 +65,7 @@ void read_settings(const proto::JsonNode& json, GroupSettings& group) {
   group.ordered = json["consumeMessageOrderly"].boolean().value_or(false);
   group.attempts_max = bounded(json["retryMaxTimes"], 16, INT32_MAX) + 1;
   group.priority_pct = bounded(json["attributes"]["priority.factor"], 100, 100);
+  group.created_ms = bounded(json[record::kGroupCreatedMember], 0, INT64_MAX);
   group.delays_ms = delays_of(json["groupRetryPolicy"]);
   const proto::JsonNode attributes = json["attributes"];
   const std::int64_t quota = attributes["lite.sub.client.quota"].integer().value_or(2'000);

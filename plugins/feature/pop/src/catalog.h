@@ -31,6 +31,7 @@ struct GroupSettings {
   bool ordered = false;
   std::int64_t attempts_max = 0;
   std::int64_t priority_pct = 0;
+  std::int64_t created_ms = 0;            ///< 0 = unknown
   std::vector<std::int64_t> delays_ms{};  ///< of the retry policy; not empty
   std::string lite_parent{};
   std::size_t lite_quota = 0;  ///< subscriptions of one client

@@ -74,10 +74,16 @@ std::int64_t Core::start_of(const Place& place, bool from_oldest) const {
       record::log_has_first_message(log, here) || broker.flag("doubt.tables")) {
     return queue.min_offset;
   }
-  // RocketMQ's rule, which takes in the last message: a notification may have announced it.
   const auto topic = catalog.topic(place.topic);
-  return topic != nullptr && topic->compacted ? queue.min_offset
-                                              : std::max(here.min_offset, queue.max_offset - 1);
+  const auto group = catalog.known_group(place.group);
+  std::int64_t at_creation = queue.max_offset;
+  if ((topic != nullptr && topic->compacted) ||
+      (group != nullptr && group->created_ms > 0 &&
+       log.offset_by_time(handle, group->created_ms, TENON_BOUNDARY_LOWER, &at_creation) < 0)) {
+    return queue.min_offset;
+  }
+  // RocketMQ's rule takes in the last message: a notification may have announced it.
+  return std::max(here.min_offset, std::min(at_creation, queue.max_offset - 1));
 }
 
 Window* Core::open(Place place, std::int64_t next) {
@@ -194,7 +200,24 @@ tenon_status Core::move_to_dead_letters(Window& window, const Stored& record) {
   return status;
 }
 
+/// No committed offset stands before them, so the broker cannot count them by itself.
+void Core::expire_unwanted(Window& window, std::int64_t min_offset) const {
+  const auto& unwanted = window.unwanted();
+  std::uint64_t count = 0;
+  for (; !unwanted.empty() && unwanted.begin()->first < min_offset; ++count) {
+    ledger->settle(window, unwanted.begin()->first);
+  }
+  if (count > 0) {
+    totals.expired += count;
+    broker.api().count_deleted(broker.api().ctx,
+                               plugin::str(window.place().group),
+                               plugin::str(window.stored_topic()),
+                               count);
+  }
+}
+
 bool Core::expire(Window& window, std::int64_t min_offset, std::string_view cause) {
+  expire_unwanted(window, min_offset);
   if (window.oldest() >= min_offset) {
     return false;
   }

@@ -150,6 +150,8 @@ class Core {
   bool failed = false;  ///< an exception may have left an event half written
 
  private:
+  void expire_unwanted(Window& window, std::int64_t min_offset) const;
+
   std::int64_t expired_quiet_ms_ = 0;
 };
 

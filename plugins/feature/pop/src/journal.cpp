@@ -9,6 +9,8 @@ namespace tenon::pop {
 namespace {
 
 constexpr char kRunMax = 127;
+/// A longer expression is journaled as one that matches all, so that the record fits into any segment.
+constexpr std::size_t kFilterTextMax = kJournalRecordBytes / 2;
 /// Of offsets and times, so that no sum of two overflows.
 constexpr std::int64_t kNumberMax = INT64_MAX / 4;
 
@@ -136,6 +138,18 @@ void JournalWriter::hold(std::uint64_t window, std::int64_t offset, const Delive
   put_text(out, d.lease != nullptr ? std::string_view(d.lease->owner) : std::string_view());
   put_numbers(out, offset, 1);
   run_ = Run{window, offset + 1, d};
+}
+
+/// A release that knows no filters reads each as a hold of no message.
+void JournalWriter::filters(std::uint64_t window, const MemberFilters& all) {
+  for (std::size_t index = 0; index < all.size(); ++index) {
+    const Filter& filter = all[index].filter;
+    std::string& out = start(EventType::kHold);
+    put_numbers(out, window, 0, 0, 0, 0, 0);
+    put_text(out,
+             filter.text.size() > kFilterTextMax ? "TAG\n*" : filter.type + '\n' + filter.text);
+    put_numbers(out, index, 0);
+  }
 }
 
 void JournalWriter::advance(std::uint64_t window, std::int64_t next) {

@@ -1,6 +1,7 @@
 // The bytes of the journal; ../README.md describes them.
 #pragma once
 
+#include "member_filter.h"
 #include "window.h"
 
 #include <cstddef>
@@ -23,7 +24,7 @@ struct Event {
   EventType type = EventType::kEnd;
   std::uint64_t window = 0;
   std::int64_t offset = 0;   ///< of kOpen and kAdvance: next
-  std::int64_t count = 0;    ///< of kHold: so many offsets in a row
+  std::int64_t count = 0;    ///< of kHold: so many offsets in a row; 0 = a filter
   std::int64_t highest = 0;  ///< of kBegin: pop time; of kOpen: next
   Place place{};
   Delivery delivery{};  ///< without due_ms and lease
@@ -37,6 +38,8 @@ class JournalWriter {
   void end();
   void open(const Window& window);
   void hold(std::uint64_t window, std::int64_t offset, const Delivery& delivery);
+  /// All filters of the window's consumer group for its topic.
+  void filters(std::uint64_t window, const MemberFilters& all);
   void advance(std::uint64_t window, std::int64_t next);
   void settle(std::uint64_t window, std::int64_t offset);
   void retire(std::uint64_t window);

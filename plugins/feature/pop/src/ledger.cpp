@@ -87,18 +87,50 @@ void Ledger::release(Window& window, std::int64_t offset, std::int64_t now_ms, b
   hold(window, offset, delivery);
 }
 
-void Ledger::settle(Window& window, std::int64_t offset) {
-  while (window.settle(offset)) {
-    TENON_CHECK(unsettled_ > window.unsettled().size(),
-                "the ledger counts less than one window holds");
+void Ledger::set_aside(Window& window, std::int64_t offset, std::uint64_t filter) {
+  const Delivery* const known = window.find(offset);
+  Delivery delivery = known != nullptr ? *known : Delivery{};
+  delivery.detach(kAsideAttempt, 0);
+  delivery.filter = filter;
+  hold(window, offset, delivery);  // visible, unless there is memory for what follows
+  window.aside_[filter].insert(offset);
+  delivery.due_ms = kAsideMs;
+  window.hold(offset, delivery);
+}
+
+void Ledger::leave(Window& window, std::int64_t offset, std::uint32_t attempts) {
+  window.unwanted_[offset] = attempts;
+  window.advance(offset + 1);
+  journal_.hold(window.id(), offset, {.attempt_id = kUnwantedAttempt, .attempts = attempts});
+  note_moved(window);
+  if (window.settle(offset)) {
     set_unsettled(unsettled_ - 1);
+    settle_early(window);
+  }
+}
+
+void Ledger::settle(Window& window, std::int64_t offset) {
+  if (window.unwanted_.erase(offset) > 0) {
     journal_.settle(window.id(), offset);
-    note_moved(window);
-    const auto first = window.unsettled().begin();
-    if (first == window.unsettled().end() || first->second.attempt_id != kEarlyAttempt) {
-      return;
-    }
-    offset = first->first;
+  } else if (window.find(offset) != nullptr) {
+    settle_one(window, offset);
+    settle_early(window);
+  }
+}
+
+void Ledger::settle_one(Window& window, std::int64_t offset) {
+  window.settle(offset);
+  TENON_CHECK(unsettled_ > window.unsettled().size(),
+              "the ledger counts less than one window holds");
+  set_unsettled(unsettled_ - 1);
+  journal_.settle(window.id(), offset);
+  note_moved(window);
+}
+
+void Ledger::settle_early(Window& window) {
+  const auto& unsettled = window.unsettled();
+  while (!unsettled.empty() && unsettled.begin()->second.attempt_id == kEarlyAttempt) {
+    settle_one(window, unsettled.begin()->first);
   }
 }
 
@@ -119,9 +151,13 @@ void Ledger::retire(Window& window) {
   windows->second.erase(place.source);
   if (windows->second.empty()) {
     topics->second.erase(windows);
+    if (auto* const of_group = find_in(filters_, place.group)) {
+      of_group->erase(place.topic);
+    }
   }
   if (topics->second.empty()) {
     subscriptions_.erase(topics);
+    filters_.erase(place.group);
   }
   set_unsettled(unsettled_ - window.unsettled().size());
   --shared_->windows;
@@ -133,6 +169,17 @@ void Ledger::retire(Window& window) {
 void Ledger::raise_pop_floor(std::int64_t used_ms) noexcept {
   highest_pop_ms_ = std::max(highest_pop_ms_, used_ms);
   pop_floor_ms_ = highest_pop_ms_ + 1;
+}
+
+MemberFilter* Ledger::find_filter(std::string_view topic, const Filter& filter) {
+  auto* const topics = find_in(filters_, filter.group);
+  MemberFilters* const all = topics != nullptr ? find_in(*topics, topic) : nullptr;
+  for (std::size_t i = 0; all != nullptr && i < all->size(); ++i) {
+    if ((*all)[i].is(filter.type, filter.text)) {
+      return &(*all)[i];
+    }
+  }
+  return nullptr;
 }
 
 Lease* Ledger::find_lease(std::string_view group, std::string_view owner) {
@@ -203,6 +250,7 @@ std::vector<std::unique_ptr<Ledger>> Ledger::split(std::size_t count) && {
   };
   move_groups(&Ledger::subscriptions_);
   move_groups(&Ledger::leases_);
+  move_groups(&Ledger::filters_);
   return parts;
 }
 
@@ -229,6 +277,14 @@ void Ledger::write_windows(JournalWriter& out) const {
     for (const auto& [offset, delivery] : window.unsettled()) {
       TENON_CHECK(delivery.pop_ms <= highest_pop_ms_, "a pop time could be used twice");
       out.hold(id, offset, delivery);
+    }
+    for (const auto& [offset, attempts] : window.unwanted()) {
+      out.hold(id, offset, {.attempt_id = kUnwantedAttempt, .attempts = attempts});
+    }
+  }
+  for (const auto& [group, topics] : filters_) {
+    for (const auto& [topic, all] : topics) {
+      out.filters(subscriptions_.at(group).at(topic).begin()->second->id(), all);
     }
   }
   TENON_CHECK(
@@ -289,16 +345,10 @@ void Replay::change(Ledger& ledger, Event& event, std::uint64_t phys) const {
   if (window == nullptr) {
     return;
   }
-  if (event.type == EventType::kHold) {
-    Delivery& d = event.delivery;
-    d.due_ms =
-        now_ms_ + std::clamp<std::int64_t>(d.pop_ms + d.invisible_ms - wall_ms_, 0, d.invisible_ms);
-    if (!event.owner.empty()) {
-      d.lease = &ledger.lease(window->place().group, event.owner, lease_until_ms_);
-    }
-    for (std::int64_t i = 0; i < event.count; ++i) {
-      ledger.hold(*window, event.offset + i, d);
-    }
+  if (event.type == EventType::kHold && event.count == 0) {
+    add_filter(ledger, window->place(), event);
+  } else if (event.type == EventType::kHold) {
+    hold(ledger, *window, event);
   } else if (event.type == EventType::kAdvance) {
     ledger.advance(*window, event.offset);
   } else if (event.type == EventType::kSettle) {
@@ -306,6 +356,35 @@ void Replay::change(Ledger& ledger, Event& event, std::uint64_t phys) const {
   } else if (event.type == EventType::kRetire) {
     ledger.retire(*window);
   }
+}
+
+void Replay::hold(Ledger& ledger, Window& window, Event& event) const {
+  Delivery& d = event.delivery;
+  d.due_ms =
+      now_ms_ + std::clamp<std::int64_t>(d.pop_ms + d.invisible_ms - wall_ms_, 0, d.invisible_ms);
+  if (!event.owner.empty()) {
+    d.lease = &ledger.lease(window.place().group, event.owner, lease_until_ms_);
+  }
+  for (std::int64_t i = 0; i < event.count; ++i) {
+    if (d.attempt_id == kUnwantedAttempt) {
+      ledger.leave(window, event.offset + i, d.attempts);
+    } else {
+      ledger.hold(window, event.offset + i, d);
+    }
+  }
+}
+
+/// Its members get as long to return as the owners of leases.
+void Replay::add_filter(Ledger& ledger, const Place& place, const Event& event) const {
+  MemberFilters& all = ledger.filters(place.group, place.topic);
+  if (event.offset == 0) {
+    all.clear();
+  }
+  const std::string_view type = event.owner.substr(0, event.owner.find('\n'));
+  const std::string_view text = event.owner.substr(std::min(type.size() + 1, event.owner.size()));
+  MemberFilter& added = all.emplace_back(make_member_filter(place.group, type, text));
+  added.serial = ledger.new_serial();
+  added.until_ms = lease_until_ms_;
 }
 
 void Replay::note_gap() noexcept {

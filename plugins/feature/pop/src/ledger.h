@@ -70,6 +70,10 @@ class Ledger {
   void hold(Window& window, std::int64_t offset, const Delivery& delivery);
   /// Makes an unsettled message visible. @param attempted  false: the delivery does not count
   void release(Window& window, std::int64_t offset, std::int64_t now_ms, bool attempted);
+  /// Keeps it unsettled and invisible for the members with that filter. It counts no attempt.
+  void set_aside(Window& window, std::int64_t offset, std::uint64_t filter);
+  /// Makes it one of Window::unwanted(). For the others that is as if it were settled.
+  void leave(Window& window, std::int64_t offset, std::uint32_t attempts);
   /// Also those with kEarlyAttempt whose turn comes by that.
   void settle(Window& window, std::int64_t offset);
   void advance(Window& window, std::int64_t next);
@@ -78,6 +82,15 @@ class Ledger {
   /// The least pop time of a new delivery: above all that an earlier window of its queue has used.
   std::int64_t pop_floor_ms() const noexcept { return pop_floor_ms_; }
   void raise_pop_floor(std::int64_t used_ms = 0) noexcept;
+
+  /// By group and topic. They end with the last window of their subscription.
+  const ByName<ByName<MemberFilters>>& filters() const noexcept { return filters_; }
+  /// Whoever adds or removes one journals them.
+  MemberFilters& filters(std::string_view group, std::string_view topic) {
+    return entry_of(entry_of(filters_, group), topic);
+  }
+  MemberFilter* find_filter(std::string_view topic, const Filter& filter);
+  std::uint64_t new_serial() noexcept { return ++shared_->last_serial; }
 
   Lease* find_lease(std::string_view group, std::string_view owner);
   /// Adds it, or extends it.
@@ -94,11 +107,14 @@ class Ledger {
  private:
   struct Shared {
     std::atomic<std::uint64_t> last_id{0};
+    std::atomic<std::uint64_t> last_serial{0};
     std::atomic<std::size_t> windows{0};
     std::atomic<std::size_t> unsettled{0};
   };
 
   void note_moved(Window& window);
+  void settle_one(Window& window, std::int64_t offset);
+  void settle_early(Window& window);
   void set_unsettled(std::size_t count) noexcept;
   void write_windows(JournalWriter& out) const;
 
@@ -107,6 +123,7 @@ class Ledger {
   std::map<std::uint64_t, Window*> lite_windows_{};
   ByName<ByName<Subscription>> subscriptions_{};  ///< by group and topic
   ByName<ByName<Lease>> leases_{};                ///< by group and owner
+  ByName<ByName<MemberFilters>> filters_{};
   JournalWriter journal_{};
   std::vector<std::uint64_t> moved_{};
   std::size_t unsettled_ = 0;
@@ -133,6 +150,8 @@ class Replay {
 
  private:
   void change(Ledger& ledger, Event& event, std::uint64_t phys) const;
+  void hold(Ledger& ledger, Window& window, Event& event) const;
+  void add_filter(Ledger& ledger, const Place& place, const Event& event) const;
 
   const std::int64_t wall_ms_;
   const std::int64_t now_ms_;

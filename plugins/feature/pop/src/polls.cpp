@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <exception>
+#include <tuple>
 #include <vector>
 
 namespace tenon::pop {
@@ -231,6 +232,12 @@ void Polls::renew_lease_of(const Receive& request) {
   if (Lease* const lease = core_.ledger->find_lease(request.group, request.lease_owner)) {
     lease->until_ms = std::max(lease->until_ms, core_.now_ms + core_.options.lease_ms);
   }
+  MemberFilter* const filter = request.mode == Receive::Mode::kPop
+                                   ? core_.ledger->find_filter(request.topic, request.filter)
+                                   : nullptr;
+  if (filter != nullptr && filter->is_live(core_.now_ms)) {
+    filter->until_ms = std::max(filter->until_ms, core_.now_ms + core_.options.lease_ms);
+  }
 }
 
 void Polls::renew_leases() {
@@ -261,14 +268,15 @@ void Polls::serve(Line& line) {
   if (line.parked.front().request.lite_client.empty()) {
     core_.common.listeners.listen(core_.shard, line.topic);
   }
-  std::set<std::pair<std::int32_t, bool>> empty;  // queue, and whether in order
+  // Queue, whether in order, and the filter's type and text.
+  std::set<std::tuple<std::int32_t, bool, std::string_view, std::string_view>> empty;
   std::vector<tenon_token> done;
   std::int64_t again_ms = INT64_MAX;
   for (Parked& parked : line.parked) {
     const Receive& r = parked.request;
     const bool alike = !parked.first && parked.until_ms > core_.now_ms;
-    if (alike &&
-        (empty.contains({kAnyQueue, r.ordered}) || empty.contains({r.queue_id, r.ordered}))) {
+    if (alike && (empty.contains({kAnyQueue, r.ordered, r.filter.type, r.filter.text}) ||
+                  empty.contains({r.queue_id, r.ordered, r.filter.type, r.filter.text}))) {
       continue;
     }
     if (hooks_.congested()) {
@@ -282,7 +290,7 @@ void Polls::serve(Line& line) {
     }
     again_ms = std::min(again_ms, scan.again_ms);
     if (alike && !scan.unfinished) {
-      empty.emplace(r.queue_id, r.ordered);
+      empty.emplace(r.queue_id, r.ordered, r.filter.type, r.filter.text);
     }
   }
   set_alarm(line, again_ms);

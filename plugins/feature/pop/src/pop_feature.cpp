@@ -5,6 +5,7 @@
 #include "java_import.h"
 #include "lite_admin.h"
 #include "pop_service.h"
+#include "retry_mover.h"
 #include "unsettled_holds.h"
 
 #include "tenon/plugin.hpp"
@@ -129,6 +130,7 @@ class PopFeature {
     feature::Broker& broker = broker_.emplace(host_, api);
     service_.emplace(broker, with_budget(options_, broker));
     holds_.emplace(broker, *service_);
+    mover_.emplace(broker, *service_);
     declare_attributes(broker.api());
     lite_admin_.emplace(broker,
                         *service_,
@@ -213,7 +215,10 @@ class PopFeature {
     return TENON_OK;
   }
 
-  void arrived(const tenon_arrival* arrival) { service_->arrived(plugin::text(arrival->topic)); }
+  void arrived(const tenon_arrival* arrival) {
+    service_->arrived(plugin::text(arrival->topic));
+    mover_->note(plugin::text(arrival->topic));
+  }
   tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
     if (exchange->request->code == Requests::kGetSkip) {
       return feature::respond(*exchange,
@@ -247,9 +252,11 @@ class PopFeature {
     assignment_->modes().lead();
     service_->start();
     reaper_->start();
+    mover_->start();
     return TENON_OK;
   }
   void resign() {
+    mover_->stop();
     reaper_->stop();
     service_->stop();
   }
@@ -266,6 +273,7 @@ class PopFeature {
     if (change->kind == TENON_CHANGE_TOPIC_DELETED) {
       reaper_->parent_deleted(plugin::text(change->topic));
     }
+    mover_->note(plugin::text(change->topic));
     auto unconsumed = service_->unconsumed(place_of(plugin::text(change->group),
                                                     plugin::text(change->topic),
                                                     static_cast<std::int32_t>(change->queue_id)));
@@ -358,6 +366,7 @@ class PopFeature {
   std::optional<feature::Broker> broker_{};
   std::optional<PopService> service_{};
   std::optional<UnsettledHolds> holds_{};
+  std::optional<RetryMover> mover_{};
   std::optional<LiteProgress> lite_progress_{};
   std::optional<LiteReaper> reaper_{};
   std::optional<LiteAdmin> lite_admin_{};

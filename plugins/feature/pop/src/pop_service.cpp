@@ -28,6 +28,30 @@ std::size_t shard_count_of(const feature::Broker& broker) {
       std::clamp<std::int64_t>(broker.number("threads.io_threads"), 1, Listeners::kShardsMax));
 }
 
+struct HeldCounts {
+  std::size_t unsettled = 0;
+  std::size_t unwanted = 0;
+};
+
+/// @param of  consumer group and topic
+void put_group_gauge(const tenon_metric_sink& out,
+                     const std::pair<std::string, std::string>& of,
+                     std::string_view name,
+                     std::string_view help,
+                     std::size_t value) {
+  const std::array<tenon_kv, 2> labels{{{plugin::str("consumer_group"), plugin::str(of.first)},
+                                        {plugin::str("topic"), plugin::str(of.second)}}};
+  tenon_metric metric{};
+  metric.size = sizeof metric;
+  metric.kind = TENON_METRIC_GAUGE;
+  metric.name = plugin::str(name);
+  metric.help = plugin::str(help);
+  metric.labels = labels.data();
+  metric.label_count = labels.size();
+  metric.value = static_cast<double>(value);
+  out.put(out.ctx, &metric);
+}
+
 }  // namespace
 
 PopService::PopService(feature::Broker& broker, const Options& options)
@@ -321,35 +345,37 @@ void PopService::list_findings(const plugin::FindingSink& out) {
 }
 
 void PopService::metrics(const tenon_metric_sink& out) {
-  std::map<std::pair<std::string, std::string>, std::size_t> unsettled;
+  std::map<std::pair<std::string, std::string>, HeldCounts> held;
   Totals totals;
   std::size_t parked = 0;
   for (const auto& shard : shards_) {
     totals.add(shard->totals());
     parked += shard->parked();
-    shard->read([&unsettled](Core& core, LiteSubscribers&) {
+    shard->read([&held](Core& core, LiteSubscribers&) {
       for (const auto& [group, topics] : core.ledger->subscriptions()) {
         for (const auto& [topic, windows] : topics) {
-          std::size_t& count = unsettled[{group, topic}];
+          HeldCounts& counts = held[{group, topic}];
           for (const auto& [source, window] : windows) {
-            count += window->unsettled().size();
+            counts.unsettled += window->unsettled().size();
+            counts.unwanted += window->unwanted().size();
           }
         }
       }
     });
   }
-  for (const auto& [of, count] : unsettled) {
-    const std::array<tenon_kv, 2> labels{{{plugin::str("consumer_group"), plugin::str(of.first)},
-                                          {plugin::str("topic"), plugin::str(of.second)}}};
-    tenon_metric metric{};
-    metric.size = sizeof metric;
-    metric.kind = TENON_METRIC_GAUGE;
-    metric.name = plugin::str("tenon_pop_unsettled_messages");
-    metric.help = plugin::str("Messages that a group has popped and not acknowledged.");
-    metric.labels = labels.data();
-    metric.label_count = labels.size();
-    metric.value = static_cast<double>(count);
-    out.put(out.ctx, &metric);
+  for (const auto& [of, counts] : held) {
+    put_group_gauge(out,
+                    of,
+                    "tenon_pop_unsettled_messages",
+                    "Messages that a group has popped and not acknowledged.",
+                    counts.unsettled);
+    if (counts.unwanted > 0) {
+      put_group_gauge(out,
+                      of,
+                      "tenon_pop_unwanted_messages",
+                      "Messages that wait for a filter which no connected member has.",
+                      counts.unwanted);
+    }
   }
   const auto put = [&out](std::string_view name, std::string_view help, std::uint64_t value) {
     const bool counter = name.ends_with("_total");

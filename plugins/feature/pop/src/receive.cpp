@@ -2,14 +2,13 @@
 
 #include "batch.h"
 #include "reconcile.h"
+#include "sorter.h"
 
 #include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies.h"
-#include "tenon/proto/properties.h"
-#include "tenon/proto/tag_expression.h"
 #include "tenon/proto/topics.h"
 #include "tenon/record/convert.h"
 #include "tenon/record/lmq.h"
@@ -25,9 +24,11 @@ namespace tenon::pop {
 namespace {
 
 using Status = proto::ResponseCode;
+using For = Sorter::Verdict::For;
 
 /// Reads without a delivery after which a pop lets other requests have their turn.
 constexpr int kEmptyReadsMax = 64;
+constexpr std::size_t kUnwantedPerRead = 32;
 constexpr std::int64_t kRetryUnreadableMs = 5'000;
 /// No event tells a notification that other groups have made room.
 constexpr std::int64_t kRetryFullMs = 1'000;
@@ -95,41 +96,39 @@ class BatchCollector {
   BatchCollector(Core& core,
                  const Receive& request,
                  const GroupSettings& group,
+                 Sorter& sorter,
                  bool ordered,
                  std::int64_t pop_ms)
       : batch(request, core.broker.text("broker.name"), ordered, pop_ms),
         core_(core),
         ledger_(*core.ledger),
         request_(request),
+        sorter_(sorter),
         ordered_(ordered),
-        attempts_max_(request.attempts_max.value_or(group.attempts_max)) {
-    const Filter& filter = request.filter;
-    if ((filter.type.empty() || filter.type == "TAG") && !filter.text.empty() &&
-        filter.text != "*") {
-      tags_.emplace(filter.text);
-    }
-  }
+        attempts_max_(request.attempts_max.value_or(group.attempts_max)) {}
 
   void visit(Window& window) {
     const tenon_queue_bounds bounds = core_.bounds(window);
     core_.expire(window, bounds.min_offset);
-    loading_ = false;
+    loading_ = awaits_member_ = false;
+    const bool contested = sorter_.note_rivals(window, bounds.max_offset);
     const std::size_t before = batch.count();
-    const bool held_up = !redeliver(window);
+    const bool held_up = (!search_unwanted(window) && ordered_) || !redeliver(window);
     // In order, new messages follow only if this batch has all that is unsettled.
     if (!held_up && (!ordered_ || window.unsettled().size() == batch.count() - before)) {
-      deliver_new(window, bounds.max_offset);
+      deliver_new(window, bounds.max_offset, contested);
     }
-    if (!loading_) {
+    if (!loading_ && !awaits_member_) {
       retry_at(window.due_ms(ordered_));
     }
+    retry_at(sorter_.next_lapse_ms());
   }
 
   /// Only what was never delivered.
   void visit_new(Window& window) {
     const tenon_queue_bounds bounds = core_.bounds(window);
     core_.expire(window, bounds.min_offset);
-    deliver_new(window, bounds.max_offset);
+    deliver_new(window, bounds.max_offset, sorter_.note_rivals(window, bounds.max_offset));
   }
 
   Batch batch;
@@ -144,17 +143,77 @@ class BatchCollector {
     scan.unfinished = scan.unfinished || at_ms <= core_.now_ms;
   }
 
-  /// The broker's filter compares hashes of tags.
-  bool wanted(const Window& window, const Stored& record) const {
-    if (is_of_another_group(window.place().source, record) ||
-        is_retry_of_deleted(core_, window.place(), record)) {
-      return false;
-    }
-    if (!tags_ || tags_->matches_all()) {
+  bool is_foreign(const Window& window, const Stored& record) const {
+    return is_of_another_group(window.place().source, record) ||
+           is_retry_of_deleted(core_, window.place(), record);
+  }
+
+  /// Makes those visible again that this member's filter matches. In order, they come before all else.
+  /// @return false if it has not seen all
+  bool search_unwanted(Window& window) {
+    const auto& unwanted = window.unwanted();
+    if (unwanted.empty()) {
+      window.unwanted_searched.clear();
       return true;
     }
-    const auto tag = proto::find_property(record.message.properties, proto::prop::kTags);
-    return tag && std::ranges::find(tags_->tags(), *tag) != tags_->tags().end();
+    if (ordered_ && !window.unsettled().empty() && window.due_ms(true) > core_.now_ms) {
+      return false;
+    }
+    std::int64_t& searched = sorter_.searched(window);
+    std::size_t found = 0;
+    const auto recall = [&](const Stored& record) {
+      const auto left = unwanted.find(record.offset);
+      if (left != unwanted.end() && sorter_.has_own_tag(record)) {
+        ++found;
+        ledger_.hold(window,
+                     record.offset,
+                     {.due_ms = core_.now_ms,
+                      .attempt_id = kAsideAttempt,
+                      .attempts = left->second,
+                      .filter = sorter_.serial()});
+      }
+    };
+    for (int reads = 0; unwanted.lower_bound(searched) != unwanted.end(); ++reads) {
+      if (found >= batch.room() || reads == kEmptyReadsMax) {
+        retry_at(core_.now_ms);
+        return found >= batch.room();
+      }
+      QueueRead read = Core::read_of(window, unwanted.lower_bound(searched)->first);
+      read.count_max = kUnwantedPerRead;
+      read.filter = &request_.filter;
+      const ReadResult result = load(window, read, recall);
+      if (result.status < 0 && result.status != TENON_CORRUPT) {
+        return false;
+      }
+      searched = std::max(result.next, read.offset + 1);
+    }
+    return true;
+  }
+
+  /// For a message that this member does not get.
+  /// @return false if the window has to wait at it, for another member or for a read
+  bool pass_over(Window& window, std::int64_t offset, const Sorter::Verdict& verdict) {
+    const Delivery* const known = window.find(offset);
+    if (verdict.whom == For::kUnknown) {
+      note_read(window, verdict.read);
+      return false;
+    }
+    if (verdict.whom == For::kAnotherMember && ordered_) {
+      awaits_member_ = true;
+      return false;
+    }
+    const bool was_wanted =
+        known != nullptr && (known->pop_ms != 0 || known->attempt_id == kAsideAttempt);
+    if (verdict.whom == For::kAnotherMember) {
+      ledger_.set_aside(window, offset, verdict.serial);
+      core_.wake(window.place());
+    } else if (was_wanted || (verdict.whom == For::kDepartedMember &&
+                              window.unwanted().size() < core_.options.queue_unsettled_max)) {
+      ledger_.leave(window, offset, known != nullptr ? known->attempts : 0);
+    } else {
+      ledger_.settle(window, offset);
+    }
+    return true;
   }
 
   /// An interceptor may withhold a message from this consumer, which must not count as an attempt.
@@ -188,6 +247,7 @@ class BatchCollector {
     delivery.due_ms = core_.now_ms + request_.invisible_ms;
     delivery.attempt_id = ordered_ || lease_ != nullptr ? request_.attempt_id : 0;
     delivery.lease = lease_;
+    delivery.filter = sorter_.serial();
     delivery.attempts = std::min<std::uint32_t>(delivery.attempts + 1, INT32_MAX);
     ledger_.hold(window, record.offset, delivery);
     batch.add(window, record, delivery, start_offset);
@@ -204,16 +264,22 @@ class BatchCollector {
         continue;
       }
       const bool first = batch.count() == before;
+      const bool is_last_attempt = earlier->attempts > 0 && earlier->attempts + 1 == attempts_max_;
       const tenon_status status = redeliver_one(window, *it);
       if (ordered_ && first && batch.count() > before) {
         supersede_behind(window, *it);
+        if (is_last_attempt) {
+          return false;  // alone, in case its consumer fails whole batches for another message
+        }
       }
       if (status == TENON_BUSY) {
         std::for_each(it + 1, due.end(), [&](std::int64_t offset) {
           if (window.find(offset) != nullptr) {
-            core_.loader->prefetch(window.place(), reread_of(window, offset));
+            core_.loader->prefetch(window.place(), Core::read_of(window, offset));
           }
         });
+      }
+      if (status == TENON_BUSY || awaits_member_) {
         return false;
       }
       if (status < 0) {
@@ -226,63 +292,95 @@ class BatchCollector {
     return true;
   }
 
-  /// All that follows a repeated message comes again too, in this batch or in later ones.
+  /// All that follows a repeated message comes again too, in this batch or in later ones. It has only
+  /// waited behind that message, so it has used no attempt.
   void supersede_behind(Window& window, std::int64_t offset) {
     const auto& unsettled = window.unsettled();
     for (auto it = unsettled.upper_bound(offset); it != unsettled.end(); ++it) {
       Delivery delivery = it->second;
-      if (delivery.pop_ms == 0 || delivery.attempt_id == kSupersededAttempt) {
-        continue;
+      if (delivery.pop_ms != 0 && delivery.attempt_id != kSupersededAttempt) {
+        delivery.attempts = 0;
+        delivery.detach(kSupersededAttempt, core_.now_ms);
+        ledger_.hold(window, it->first, delivery);
       }
-      if (delivery.attempt_id == kEarlyAttempt && attempts_max_ > 0 &&
-          delivery.attempts >= attempts_max_) {  // it has not failed, and is no dead letter
-        delivery.attempts = static_cast<std::uint32_t>(attempts_max_ - 1);
-      }
-      delivery.detach(kSupersededAttempt, core_.now_ms);
-      ledger_.hold(window, it->first, delivery);
     }
   }
 
-  QueueRead reread_of(const Window& window, std::int64_t offset) const {
-    QueueRead read = Core::read_of(window, offset);
-    read.filter = window.find(offset)->pop_ms == 0 ? &request_.filter : nullptr;
-    return read;
+  /// The same for what has waited behind a message that the queue now goes on without.
+  void forgive_behind(Window& window, std::int64_t offset) {
+    const auto& unsettled = window.unsettled();
+    for (auto it = unsettled.upper_bound(offset); ordered_ && it != unsettled.end(); ++it) {
+      if (Delivery delivery = it->second; std::exchange(delivery.attempts, 0) > 0) {
+        ledger_.hold(window, it->first, delivery);
+      }
+    }
   }
 
   tenon_status redeliver_one(Window& window, std::int64_t offset) {
-    const Delivery earlier = *window.find(offset);
-    const QueueRead read = reread_of(window, offset);
+    const bool was_delivered = window.find(offset)->pop_ms != 0;
     bool compacted = false;
     std::optional<tenon_status> outcome;
-    const ReadResult result = load(window, read, [&](const Stored& record) {
-      compacted = record.offset > offset;
-      if (record.offset != offset || (read.filter != nullptr && !wanted(window, record))) {
-        return;
-      }
-      const std::int64_t attempts = earlier_attempts(window, record.message) + earlier.attempts;
-      if (attempts_max_ > 0 && attempts >= attempts_max_) {
-        outcome = core_.move_to_dead_letters(window, record) < 0 ? TENON_FULL : TENON_OK;
-      } else if (is_withheld(record)) {
-        outcome = TENON_DENIED;
-      } else {
-        deliver(window, record, earlier, offset);
-        outcome = TENON_OK;
-      }
-    });
+    const ReadResult result =
+        load(window, Core::read_of(window, offset), [&](const Stored& record) {
+          compacted = record.offset > offset;
+          if (record.offset == offset && (was_delivered || !is_foreign(window, record))) {
+            outcome = redeliver_record(window, record);
+          }
+        });
     if (outcome || result.status < 0) {
       return outcome.value_or(result.status);
     }
-    if ((read.filter == nullptr && !compacted) || result.next == offset) {
+    if ((was_delivered && !compacted) || result.next == offset) {
       return TENON_IO;  // if it is about to expire, a later visit sees that
     }
     ledger_.settle(window, offset);
     return TENON_OK;
   }
 
-  void deliver_new(Window& window, std::int64_t end) {
+  tenon_status redeliver_record(Window& window, const Stored& record) {
+    const Delivery earlier = *window.find(record.offset);
+    if (const auto verdict = sorter_.sort(window, record); verdict.whom != For::kThisMember) {
+      if (pass_over(window, record.offset, verdict) && earlier.attempts > 0) {
+        forgive_behind(window, record.offset);
+      }
+      return verdict.read.status;
+    }
+    const std::int64_t attempts = earlier_attempts(window, record.message) + earlier.attempts;
+    if (attempts_max_ > 0 && earlier.attempts > 0 && attempts >= attempts_max_) {
+      forgive_behind(window, record.offset);
+      return core_.move_to_dead_letters(window, record) < 0 ? TENON_FULL : TENON_OK;
+    }
+    if (is_withheld(record)) {
+      return TENON_DENIED;
+    }
+    deliver(window, record, earlier, record.offset);
+    return TENON_OK;
+  }
+
+  /// @return false if no later message of the window may be taken now
+  bool take_new(Window& window, const Stored& record, std::int64_t start_offset, bool contested) {
+    if (is_foreign(window, record) || (!contested && !sorter_.has_own_tag(record))) {
+      return true;
+    }
+    if (contested) {
+      if (const auto verdict = sorter_.sort(window, record); verdict.whom != For::kThisMember) {
+        ledger_.advance(window, record.offset);
+        return pass_over(window, record.offset, verdict);
+      }
+    }
+    if (is_withheld(record)) {
+      postpone(window, record.offset, TENON_DENIED);
+      return !ordered_;
+    }
+    deliver(window, record, {}, start_offset);
+    return true;
+  }
+
+  /// @param contested  other members may want what this one does not, so it reads every message
+  void deliver_new(Window& window, std::int64_t end, bool contested) {
     const Options& limits = core_.options;
     const std::int64_t start_offset = window.next();
-    bool blocked = false;  // In order, no message passes a withheld one.
+    bool blocked = false;
     while (batch.room() > 0 && window.next() < end) {
       const auto left = [](std::size_t max, std::size_t used) { return max - std::min(max, used); };
       const std::size_t in_queue = left(limits.queue_unsettled_max, window.unsettled().size());
@@ -295,18 +393,10 @@ class BatchCollector {
       }
       QueueRead read = Core::read_of(window, window.next());
       read.count_max = std::min({batch.room(), in_queue, in_all});
-      read.filter = &request_.filter;
+      read.filter = contested ? nullptr : &request_.filter;
       const std::size_t before = batch.count();
       const ReadResult result = load(window, read, [&](const Stored& record) {
-        if (blocked || !wanted(window, record)) {
-          return;
-        }
-        if (is_withheld(record)) {
-          postpone(window, record.offset, TENON_DENIED);
-          blocked = ordered_;
-        } else {
-          deliver(window, record, {}, start_offset);
-        }
+        blocked = blocked || !take_new(window, record, start_offset, contested);
       });
       if (blocked || result.status == TENON_BUSY) {
         return;
@@ -325,13 +415,19 @@ class BatchCollector {
   ReadResult load(const Window& window,
                   const QueueRead& read,
                   const std::function<void(const Stored&)>& use) {
+    loading_ = false;
     ReadResult result = core_.loader->read(window.place(), read, use);
-    loading_ = result.status == TENON_BUSY;
-    scan.unfinished = scan.unfinished || loading_;
-    if (loading_ ? !failure : !result.reason.empty()) {
+    note_read(window, result);
+    return result;
+  }
+
+  void note_read(const Window& window, const ReadResult& result) {
+    const bool slow = result.status == TENON_BUSY;
+    loading_ = loading_ || slow;
+    scan.unfinished = scan.unfinished || slow;
+    if (slow ? !failure : !result.reason.empty()) {
       failure = read_failure(window.place(), result);
     }
-    return result;
   }
 
   /// The message stays unsettled, since a replica may repair it or another consumer may get it.
@@ -375,11 +471,12 @@ class BatchCollector {
   Core& core_;
   Ledger& ledger_;
   const Receive& request_;
+  Sorter& sorter_;
   const bool ordered_;
   const std::int64_t attempts_max_;
-  std::optional<proto::TagExpression> tags_{};
   Lease* lease_ = nullptr;
-  bool loading_ = false;  ///< the window that is being visited
+  bool loading_ = false;        ///< the window that is being visited
+  bool awaits_member_ = false;  ///< that window: its next message is for another member
   bool checks_records_ = true;
   int empty_reads_ = 0;
 };
@@ -463,12 +560,14 @@ ScanResult pop(Core& core,
     release_lost_attempt(core, request, ordered, windows);
   }
   std::int64_t pop_ms = std::max(core.broker.wall_ms(), core.ledger->pop_floor_ms());
-  for (const Window* window : windows) {
+  Sorter sorter(core, request);
+  for (Window* window : windows) {
+    sorter.recall(*window, ordered);
     for (const std::int64_t offset : window->due(core.now_ms, request.count_max, ordered)) {
       pop_ms = std::max(pop_ms, window->find(offset)->pop_ms + 1);
     }
   }
-  BatchCollector collector(core, request, group, ordered, pop_ms);
+  BatchCollector collector(core, request, group, sorter, ordered, pop_ms);
   for (auto it = windows.begin(); retries_last && it != windows.end(); ++it) {
     collector.visit_new(**it);
   }
@@ -511,10 +610,11 @@ ScanResult pop_lite(Core& core,
   return scan;
 }
 
-/// Opens no window, and asks no filter.
+/// Opens no window, and applies no filter.
 ScanResult notify(
     Core& core, const Receive& request, bool ordered, std::vector<Source> sources, bool first) {
   ScanResult scan{.empty = true};
+  const MemberFilter* const filter = core.ledger->find_filter(request.topic, request.filter);
   Place place{request.group, request.topic};
   for (auto it = sources.begin(); it != sources.end() && scan.empty; ++it) {
     place.source = std::move(*it);
@@ -538,7 +638,8 @@ ScanResult notify(
     if (!takes_new && !ordered) {
       scan.again_ms = std::min(scan.again_ms, core.now_ms + kRetryFullMs);
     }
-    scan.empty = scan.again_ms > core.now_ms && !repeats &&
+    const bool has_aside = filter != nullptr && window->aside().contains(filter->serial);
+    scan.empty = scan.again_ms > core.now_ms && !repeats && !has_aside &&
                  !(takes_new && window->next() < core.bounds(*window).max_offset);
   }
   scan.outcome.reply.fields = {{"hasMsg", scan.empty ? "false" : "true"}, {"pollingFull", "false"}};

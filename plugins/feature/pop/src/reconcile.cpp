@@ -114,7 +114,8 @@ void sweep(Core& core, Window& window) {
     core.wake(window.place());
   }
   core.commit(window);
-  if (window.unsettled().empty() && idle_ms >= idle_limit_ms(core, window)) {
+  if (window.unsettled().empty() && window.unwanted().empty() &&
+      idle_ms >= idle_limit_ms(core, window)) {
     core.ledger->retire(window);
   }
 }

@@ -80,7 +80,8 @@ Outcome skip(Core& core, Window& window, std::int64_t offset) {
   while (window.next() < offset) {
     core.ledger->hold(window, window.next(), {.due_ms = core.now_ms});
   }
-  if (offset == window.next() || window.find(offset) != nullptr) {
+  if (offset == window.next() || window.find(offset) != nullptr ||
+      window.unwanted().contains(offset)) {
     const Place& place = window.place();
     SkipJournal(core.broker)
         .skipped({place.group, window.stored_topic(), place.source.queue_id}, offset);
@@ -239,11 +240,13 @@ Outcome inspect(Core& core, const Inspect& request) {
       fields.emplace_back("lite", "true");
     }
   } else if (delivery == nullptr || delivery->attempt_id == kEarlyAttempt) {
-    fields = {{"state", request.offset < window->next() ? "SETTLED" : "NOT_REACHED"}};
+    const bool settled =
+        request.offset < window->next() && !window->unwanted().contains(request.offset);
+    fields = {{"state", settled ? "SETTLED" : "NOT_REACHED"}};
   } else if (delivery->pop_ms == 0) {
     fields = {{"state", "NOT_REACHED"}};
   } else {
-    const bool invisible = delivery->due_ms > core.now_ms;
+    const bool invisible = delivery->due_ms > core.now_ms && delivery->due_ms != kAsideMs;
     fields = {{"state", invisible ? "IN_FLIGHT" : "VISIBLE"},
               {"attempts", std::to_string(delivery->attempts)},
               {"popTime", std::to_string(delivery->pop_ms)},

@@ -3,6 +3,7 @@
 #include "tenon/base/check.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace tenon::pop {
 
@@ -51,7 +52,7 @@ void Window::hold(std::int64_t offset, const Delivery& delivery) {
     if (new_time) {
       by_due_.erase({known->second.due_ms, offset});
     }
-    known->second = delivery;
+    end_aside(offset, std::exchange(known->second, delivery));
     TENON_CHECK(by_due_.size() == unsettled_.size(), "offset {} has two due times", offset);
     return;
   }
@@ -61,7 +62,15 @@ void Window::hold(std::int64_t offset, const Delivery& delivery) {
     by_due_.erase(due);
     throw;
   }
+  unwanted_.erase(offset);
   advance(offset + 1);
+}
+
+void Window::end_aside(std::int64_t offset, const Delivery& delivery) noexcept {
+  const auto waiting = delivery.due_ms == kAsideMs ? aside_.find(delivery.filter) : aside_.end();
+  if (waiting != aside_.end() && waiting->second.erase(offset) > 0 && waiting->second.empty()) {
+    aside_.erase(waiting);
+  }
 }
 
 bool Window::settle(std::int64_t offset) noexcept {
@@ -70,6 +79,7 @@ bool Window::settle(std::int64_t offset) noexcept {
     return false;
   }
   by_due_.erase({found->second.due_ms, offset});
+  end_aside(offset, found->second);
   unsettled_.erase(found);
   TENON_CHECK(by_due_.size() == unsettled_.size(), "settled offset {} is still due", offset);
   return true;

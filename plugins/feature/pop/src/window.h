@@ -33,6 +33,13 @@ inline constexpr std::uint64_t kChangedAttempt = 2;   ///< that, or the consumer
 inline constexpr std::uint64_t kEarlyAttempt = 3;
 /// One before it has been repeated in order, so it must follow, whoever acknowledges it meanwhile.
 inline constexpr std::uint64_t kSupersededAttempt = 4;
+/// Set aside for a member with another filter.
+inline constexpr std::uint64_t kAsideAttempt = 5;
+/// Only in the journal: one of Window::unwanted().
+inline constexpr std::uint64_t kUnwantedAttempt = 6;
+
+/// The due time of a message that is set aside. A member with its filter recalls it.
+inline constexpr std::int64_t kAsideMs = INT64_MAX;
 
 /// An unsettled message.
 struct Delivery {
@@ -51,6 +58,7 @@ struct Delivery {
   std::uint64_t attempt_id = 0;   ///< a hash of the request's; 0 = none
   const Lease* lease = nullptr;
   std::uint32_t attempts = 0;
+  std::uint64_t filter = 0;  ///< the serial of one that is known to match; not journaled
   friend bool operator==(const Delivery&, const Delivery&) = default;
 };
 
@@ -77,6 +85,11 @@ class Window {
   }
   const std::map<std::int64_t, Delivery>& unsettled() const noexcept { return unsettled_; }
   const Delivery* find(std::int64_t offset) const noexcept;
+  /// The unsettled offsets that are set aside, by the serial of the filter that they wait for.
+  const std::map<std::uint64_t, std::set<std::int64_t>>& aside() const noexcept { return aside_; }
+  /// Offsets, with their attempts, that only members wanted which have gone. They hold up neither
+  /// other messages nor the committed offset, and wait for such a member until they expire.
+  const std::map<std::int64_t, std::uint32_t>& unwanted() const noexcept { return unwanted_; }
 
   /// From when on there is something to redeliver; INT64_MAX if nothing is unsettled. In order, that
   /// is when nothing is invisible any more.
@@ -91,12 +104,15 @@ class Window {
   std::int64_t overwritten_ms = 0;           ///< POP last overwrote another consumer's offset then.
   std::uint64_t replayed_from = UINT64_MAX;  ///< position of the journal record that opened it
   StoreTime searched{};  ///< of a lite topic: how far it was searched for an expiry
+  /// By the serial of a filter: it matches none of unwanted() below this offset.
+  std::map<std::uint64_t, std::int64_t> unwanted_searched{};
 
  private:
   friend class Ledger;
   void hold(std::int64_t offset, const Delivery& delivery);
   bool settle(std::int64_t offset) noexcept;
   void advance(std::int64_t next) noexcept;
+  void end_aside(std::int64_t offset, const Delivery& delivery) noexcept;
 
   std::uint64_t id_;
   Place place_;
@@ -105,6 +121,8 @@ class Window {
   std::int64_t highest_;
   std::map<std::int64_t, Delivery> unsettled_{};
   std::set<std::pair<std::int64_t, std::int64_t>> by_due_{};  ///< due_ms, offset
+  std::map<std::uint64_t, std::set<std::int64_t>> aside_{};
+  std::map<std::int64_t, std::uint32_t> unwanted_{};
   bool moved_ = false;
 };
 

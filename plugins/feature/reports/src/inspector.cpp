@@ -124,6 +124,15 @@ std::optional<Subscription> Inspector::subscription(std::string_view group,
                       proto::parse_long(pairs["set_aside"]).value_or(0)};
 }
 
+std::string_view label_in(const tenon_metric& metric, std::string_view name) {
+  for (const tenon_kv& label : std::span(metric.labels, metric.label_count)) {
+    if (plugin::text(label.key) == name) {
+      return plugin::text(label.value);
+    }
+  }
+  return {};
+}
+
 bool Inspector::accepts(const GroupQueue& q, const tenon_index_entry& entry) const {
   return api_.accepts(api_.ctx, str(q.group), str(q.topic), &entry, sizeof entry) == 1;
 }

@@ -73,6 +73,9 @@ struct Subscription {
   std::int64_t set_aside = 0;
 };
 
+/// Empty if the series has no such label.
+std::string_view label_in(const tenon_metric& metric, std::string_view name);
+
 /// Messages that were deleted before they were consumed.
 struct DeletedRow {
   std::string group{};  ///< empty for waiting messages

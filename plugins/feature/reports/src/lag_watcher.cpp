@@ -21,6 +21,24 @@ bool has_lag(const lag::Facts& facts) {
   return std::ranges::any_of(facts.topics, [](const auto& topic) { return topic.lag > 0; });
 }
 
+/// What POP keeps for members that have gone. That for connected ones is lag.
+std::int64_t unwanted_pops(const Inspector& s, std::string_view group) {
+  const auto is_popped = [&](const std::string& topic) {
+    return s.position({group, topic, 0}).has_value();
+  };
+  double count = 0;
+  const auto add = [&](const tenon_metric* metric) {
+    if (plugin::text(metric->name) == "tenon_pop_unwanted_messages" &&
+        label_in(*metric, "consumer_group") == group) {
+      count += metric->value;
+    }
+  };
+  if (std::ranges::any_of(s.names(TENON_NAMES_COMMITTED_TOPICS, group), is_popped)) {
+    drain<tenon_metric_sink>([&s](const tenon_metric_sink* sink) { s.series(sink); }, add);
+  }
+  return static_cast<std::int64_t>(count);
+}
+
 void write_facts_or_null(proto::JsonWriter& out, const std::optional<lag::Facts>& facts) {
   if (facts) {
     lag::write_facts(out, *facts);
@@ -212,6 +230,7 @@ Result<Reply> LagWatcher::facts_of_one(const Inspector& s, const Request& reques
     for (const std::string& topic : s.names(TENON_NAMES_COMMITTED_TOPICS, group)) {
       facts->set_aside += s.subscription(group, topic).value_or(Subscription()).set_aside;
     }
+    facts->set_aside += unwanted_pops(s, group);
   }
   write_facts_or_null(out, facts);
   return Reply{.body = std::move(body)};

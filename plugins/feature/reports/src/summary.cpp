@@ -10,15 +10,6 @@
 namespace tenon::reports {
 namespace {
 
-std::string_view label_in(const tenon_metric& metric, std::string_view name) {
-  for (const tenon_kv& label : std::span(metric.labels, metric.label_count)) {
-    if (plugin::text(label.key) == name) {
-      return plugin::text(label.value);
-    }
-  }
-  return {};
-}
-
 /// Calls use(name, series) for each series that write(sink) puts.
 template <class Write, class Use>
 void fold_metrics(const Write& write, const Use& use) {

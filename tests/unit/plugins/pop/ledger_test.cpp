@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <map>
 #include <random>
+#include <set>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -296,6 +297,39 @@ TEST_SUITE("pop/ledger") {
       CHECK(again->find(queue(2))->find(6)->due_ms == due_ms);
       CHECK(again->pop_floor_ms() == 1001);
     }
+  }
+
+  TEST_CASE("events and whole states keep what is set aside, what is unwanted, and the filters") {
+    Ledger ledger;
+    ledger.rewrite();
+    Window& window = ledger.open(queue(0), 0);
+    ledger.set_aside(window, 1, 7);
+    ledger.set_aside(window, 3, 7);
+    ledger.leave(window, 1, 2);
+    ledger.leave(window, 5, 0);
+    ledger.settle(window, 5);
+    CHECK((window.aside().at(7) == std::set<std::int64_t>{3}));
+    CHECK(window.due(1'000'000, 9, false).empty());
+    MemberFilters& filters = ledger.filters("G", "T");
+    for (const std::string& text : {std::string("a\n= 1"), std::string(100'000, 'a')}) {
+      filters.push_back(make_member_filter("G", "SQL92", text));
+      ledger.journal().filters(window.id(), filters);
+    }
+
+    const auto events = ledger.journal().take();
+    ledger.rewrite();
+    for (const auto& records : {events, ledger.journal().take()}) {
+      const auto again = replayed(records);
+      const Window& found = *again->find(queue(0));
+      CHECK((found.unwanted() == std::map<std::int64_t, std::uint32_t>{{1, 2}}));
+      CHECK((found.due(0, 9, false) == std::vector<std::int64_t>{3}));
+      CHECK((std::pair(found.oldest(), found.next()) == std::pair(3L, 6L)));
+      const MemberFilters& known = again->filters("G", "T");
+      REQUIRE(known.size() == 2);
+      CHECK((known[0].is("SQL92", "a\n= 1") && known[0].is_live(59) && known[1].is("", "")));
+    }
+    ledger.retire(window);
+    CHECK(ledger.filters().empty());
   }
 
   TEST_CASE(
