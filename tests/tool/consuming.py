@@ -144,7 +144,8 @@ def reset_and_retries(ctx):
     with site.broker.client() as c:
         sent = [c.send("T", body, 0) for body in (b"soon", b"late", b"other")]
         for group in ("g", "other"):
-            site("consume", "-t", "T", "-g", group, "-n", 3)
+            site("group", "set", group)
+            web.commit(c, group, "T", 0, 3)  # and nothing in its retry topic
         reset = ("group", "reset-offset", "g", "--to-end", "-t")
         web.fail(c, "other", sent[2], 17)
         assert site(*reset, "T").err == ""
@@ -171,3 +172,15 @@ def deleted_group(ctx):
     site("group", "delete", "g")
     site("send", "-t", "T", "-b", "ends the pull that waits")
     wait_for("the report", lambda: "consumer group does not exist group=g topic=T" in log.read_text())
+
+
+@case("reset-skips-the-retries-of-pop")
+def reset_and_pop(ctx):
+    """They are no copies, so nothing is left to name."""
+    site = Site(ctx)
+    site.fill("T", [b"failed"])
+    pop = ("consume", "-t", "T", "-g", "g", "--pop", "-n", 1, "--lines")
+    site(*pop, "--no-ack", "--invisible", "1ms")
+    assert site("group", "reset-offset", "g", "--to-end", "-t", "T").err == ""
+    site("send", "-t", "T", "-b", "new")
+    assert site(*pop).out == "new\n"

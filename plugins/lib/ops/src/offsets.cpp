@@ -154,18 +154,30 @@ std::vector<std::int64_t> retry_times(Cluster cluster, const OffsetChange& chang
   return times;
 }
 
+/// By retry topic. That of push consumers is asked for by name, as the group may have no offset there.
+std::map<std::string, std::int64_t> due_retries(Cluster cluster,
+                                                const std::string& group,
+                                                std::vector<QueueProgress> queues) {
+  const std::string pushed = std::string(proto::kRetryPrefix) + group;
+  if (const auto own = group_progress(cluster, group, pushed); own.has_value()) {
+    std::erase_if(queues, [&pushed](const QueueProgress& p) { return p.topic == pushed; });
+    queues.insert(queues.end(), own.value().begin(), own.value().end());
+  }
+  std::map<std::string, std::int64_t> due;
+  for (const QueueProgress& p : queues) {
+    if (p.topic.starts_with(proto::kRetryPrefix) && p.lag > 0) {
+      due[p.topic] += p.lag;
+    }
+  }
+  return due;
+}
+
 /// A retry is a copy in another topic, so no reset of its own topic skips it.
 std::vector<std::string> retries_left(const Cluster& cluster,
                                       const OffsetChange& change,
                                       const std::vector<QueueProgress>& consumed) {
   std::vector<std::string> notes;
-  std::map<std::string, std::int64_t> due;
-  for (const QueueProgress& p : consumed) {
-    if (p.topic.starts_with(proto::kRetryPrefix) && p.lag > 0) {
-      due[p.topic] += p.lag;
-    }
-  }
-  for (const auto& [topic, count] : due) {
+  for (const auto& [topic, count] : due_retries(cluster, change.group, consumed)) {
     notes.push_back(
         fmt::format("due retries are not skipped: {}, of any topic; to skip them, also reset topic "
                     "{} to its end",
