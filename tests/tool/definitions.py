@@ -295,7 +295,10 @@ def settings_of(broker):
 
     def table(code, member):
         entries = remoting.java_json(done(broker.call(code)).body.decode())[member]
-        return {name: {k: v for k, v in entry.items() if v != {}} for name, entry in entries.items()}
+        return {
+            name: {k: v for k, v in entry.items() if v != {} and k != "tenonCreated1"}
+            for name, entry in entries.items()
+        }
 
     return {
         "topics": table(remoting.ALL_TOPICS, "topicConfigTable"),

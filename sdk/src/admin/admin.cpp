@@ -13,6 +13,7 @@
 #include "tenon/proto/batch_positions.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/queue_fields.h"
 #include "tenon/proto/remark_kind.h"
 #include "tenon/proto/seek.h"
 
@@ -330,6 +331,7 @@ Result<std::int64_t> Admin::offset_at(const Queue& queue,
 Result<std::int64_t> Admin::committed_offset(std::string_view group, const Queue& queue) {
   proto::Command c = queue_request(*client_, proto::RequestCode::kQueryConsumerOffset, queue);
   c.set("consumerGroup", client_->names().wrap(group));
+  c.set(proto::kInspectsField, std::string_view("true"));
   return ask_offset(*client_, queue, std::move(c));
 }
 

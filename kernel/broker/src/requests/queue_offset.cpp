@@ -1,6 +1,7 @@
 // Offsets and times of queues: 29, 30, 31, 32 (spec: broker §15.2, remoting §6.5).
 #include "log/log.h"
 #include "log/position_check.h"
+#include "requests/group_starts.h"
 #include "requests/handlers.h"
 #include "requests/replica.h"
 #include "requests/store_view.h"
@@ -44,9 +45,24 @@ Reply tell_offset(const QueueOffsetDeps& s,
   return reply;
 }
 
+/// For a consumer that starts at the end, that is where the queue ended when its group was created.
+std::optional<std::int64_t> earlier_end_ms(const QueueOffsetDeps& s, const Request& request) {
+  return s.starts->end_ms(request.connection->id(), named_group_queue(request.command));
+}
+
+void note_seek(const QueueOffsetDeps& s, const Request& request, tenon_queue queue) {
+  if (queue != 0) {
+    s.starts->note_seek(request.connection->id(), named_group_queue(request.command));
+  }
+}
+
 Result<Reply> max_offset(const QueueOffsetDeps& s, const Request& request) {
   TENON_TRY(const auto queue, queue_of(s, request));
-  Reply reply = tell_offset(s, request, queue, s.log.bounds(queue).max_offset);
+  std::int64_t end = s.log.bounds(queue).max_offset;
+  if (const auto end_ms = earlier_end_ms(s, request)) {
+    TENON_TRY(end, search_offset(s.log, queue, *end_ms, TENON_BOUNDARY_LOWER));
+  }
+  Reply reply = tell_offset(s, request, queue, end);
   if (request.command.field(proto::kDeletedAtField)) {
     const std::uint64_t at = s.log.deleted_at(request.command.field("topic").value_or(""));
     reply.field(proto::kDeletedAtField, static_cast<std::int64_t>(at));
@@ -56,6 +72,7 @@ Result<Reply> max_offset(const QueueOffsetDeps& s, const Request& request) {
 
 Result<Reply> min_offset(const QueueOffsetDeps& s, const Request& request) {
   TENON_TRY(const auto queue, queue_of(s, request));
+  note_seek(s, request, queue);
   return tell_offset(s, request, queue, s.log.bounds(queue).min_offset, true);
 }
 
@@ -70,6 +87,7 @@ Result<Reply> search_by_time(const QueueOffsetDeps& s, const Request& request) {
     boundary = TENON_BOUNDARY_UPPER;
   }
   TENON_TRY(const auto offset, search_offset(s.log, queue, time, boundary));
+  note_seek(s, request, queue);
   return tell_offset(s, request, queue, offset);
 }
 
@@ -95,7 +113,11 @@ Result<Reply> earliest_time(const QueueOffsetDeps& s, const Request& request) {
 void add_queue_offset_handlers(Handlers& table, const QueueOffsetDeps& s) {
   using C = proto::RequestCode;
   table[C::kGetMaxOffset] = {
-      Run::kInline, handler(s, max_offset), OnReplica::kServe, Needs::kSoundLog};
+      .run = Run::kLookup,
+      .handler = handler(s, max_offset),
+      .on_replica = OnReplica::kServe,
+      .needs = Needs::kSoundLog,
+      .is_quick = [s](const Request& request) { return !earlier_end_ms(s, request); }};
   table[C::kGetMinOffset] = {
       Run::kInline, handler(s, min_offset), OnReplica::kServe, Needs::kSoundLog};
   table[C::kSearchOffsetByTimestamp] = {

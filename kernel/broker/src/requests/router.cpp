@@ -60,8 +60,7 @@ bool is_held_up(const Handlers& handlers, std::int32_t code, Role::Lack lack) {
   const HandlerEntry& entry = it->second;
   return lack == Role::Lack::kAccounts
              ? entry.needs != Needs::kNothing
-             : (entry.on_replica == OnReplica::kServe ||
-                entry.on_replica == OnReplica::kFollowClient) &&
+             : entry.on_replica == OnReplica::kServe &&
                    (entry.needs == Needs::kSoundLog || entry.run == Run::kLookup);
 }
 

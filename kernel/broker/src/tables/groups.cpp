@@ -5,7 +5,10 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
+#include "tenon/proto/command.h"
+#include "tenon/record/queue_start.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -37,6 +40,12 @@ Result<> check_group_settings(const GroupConfig& g) {
 }
 
 }  // namespace
+
+std::optional<std::int64_t> created_ms(const GroupConfig& group) {
+  const auto member = group.extra.find(record::kGroupCreatedMember);
+  const auto ms = member == group.extra.end() ? std::nullopt : proto::parse_long(member->second);
+  return ms > 0 ? ms : std::nullopt;
+}
 
 Groups::Groups(const BrokerConfig& config, const Clock& clock)
     : SettingsTable(config,
@@ -78,6 +87,20 @@ GroupPtr Groups::put_locked(GroupConfig config) {
   return group;
 }
 
+/// No change moves the creation. A new group may bring an earlier one, as a copy from another broker
+/// group does.
+GroupPtr Groups::put_own_locked(GroupConfig config, ChangeBy by) {
+  const GroupPtr old = entries_.get(config.name);
+  const std::optional<std::int64_t> created =
+      old != nullptr ? created_ms(*old)
+                     : std::min(created_ms(config).value_or(INT64_MAX), clock_.wall_ms());
+  config.extra.erase(record::kGroupCreatedMember);
+  if (created) {
+    config.extra.emplace(record::kGroupCreatedMember, std::to_string(*created));
+  }
+  return change_own_locked(std::move(config), by);
+}
+
 Result<> Groups::check_new_locked(std::string_view name, std::size_t added) const {
   TENON_TRY(check_group_name(name));
   if (entries_.size() + added > config_.limits.groups_max) {
@@ -91,7 +114,7 @@ Result<> Groups::check_new(std::string_view name) const {
   return check_new_locked(name, 1);
 }
 
-GroupPtr Groups::find_or_create(std::string_view name) {
+GroupPtr Groups::find_or_create(std::string_view name, Order order) {
   GroupPtr created;
   {
     const std::scoped_lock lock(mutex_);
@@ -102,7 +125,11 @@ GroupPtr Groups::find_or_create(std::string_view name) {
         check_new_locked(name, 1).has_error()) {
       return nullptr;
     }
-    created = change_own_locked({.name = std::string(name)}, ChangeBy::kBroker);
+    GroupConfig config{.name = std::string(name)};
+    if (order == Order::kFifo) {
+      config.extra.emplace("consumeMessageOrderly", "true");
+    }
+    created = put_own_locked(std::move(config), ChangeBy::kBroker);
   }
   log_info("broker", "consumer group created group={}", quote_text(name));
   on_change_();
@@ -140,7 +167,7 @@ Result<> Groups::update(std::vector<GroupConfig> configs) {
       log_info("broker",
                "consumer group set group={}",
                quote_text(excerpt(config.name, limit::kGroupBytes)));
-      change_own_locked(std::move(config), ChangeBy::kAdministrator);
+      put_own_locked(std::move(config), ChangeBy::kAdministrator);
     }
   }
   return persist();
@@ -163,7 +190,7 @@ Result<> Groups::change_attributes(std::string_view name, std::string_view chang
              "consumer group changed group={} attributes={}",
              quote_text(excerpt(name, limit::kGroupBytes)),
              quote_text(excerpt(changes, limit::kGroupBytes)));
-    change_own_locked(std::move(config), ChangeBy::kAdministrator);
+    put_own_locked(std::move(config), ChangeBy::kAdministrator);
   }
   return persist();
 }

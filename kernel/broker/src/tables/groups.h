@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,14 +22,19 @@ inline const GroupConfig& config_of(const GroupConfig& group) noexcept {
   return group;
 }
 
+/// In epoch ms; nothing if the group is older than such records.
+std::optional<std::int64_t> created_ms(const GroupConfig& group);
+
 /// Thread: any. Functions that say "persists" block on the disk.
 class Groups final : public SettingsTable<GroupConfig, GroupConfig, proto::SubscriptionGroupTable> {
  public:
   Groups(const BrokerConfig& config, const Clock& clock);
 
+  /// How a group that is created on demand consumes by POP.
+  enum class Order : std::uint8_t { kAny, kFifo };
   /// As find(); creates the default entry where that is allowed (does not persist, but calls the
   /// change listener). @return null: answer 26
-  GroupPtr find_or_create(std::string_view name);
+  GroupPtr find_or_create(std::string_view name, Order order = Order::kAny);
   /// @return why a group of that name cannot be added: its name, or the number of groups
   Result<> check_new(std::string_view name) const;
   /// Replaces or adds all of them or none; their attributes are changes. Persists.
@@ -48,6 +54,7 @@ class Groups final : public SettingsTable<GroupConfig, GroupConfig, proto::Subsc
   /// Completes the configs. @return the table's lock, under which they are right
   Result<std::unique_lock<std::mutex>> prepare(std::vector<GroupConfig>& configs);
   Result<> check_new_locked(std::string_view name, std::size_t added) const;
+  GroupPtr put_own_locked(GroupConfig config, ChangeBy by);
 };
 
 }  // namespace tenon::broker

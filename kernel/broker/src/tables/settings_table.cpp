@@ -11,9 +11,9 @@ SettingsTable<Entry, Config, Table>::SettingsTable(const BrokerConfig& config,
                                                    const Clock& clock,
                                                    const Format& format)
     : config_(config),
+      clock_(clock),
       file_(config.store_root / "config" / format.file, format.member, IfEmpty::kRefuse, clock),
       version_{.timestamp = clock.wall_ms()},
-      clock_(clock),
       format_(format),
       text_([this] { return proto::encode(stored(), true); }),
       mark_(config.store_root / format.mark) {}

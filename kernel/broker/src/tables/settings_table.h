@@ -93,6 +93,7 @@ class SettingsTable {
   void commit_locked(char kind, const Config* config);
 
   const BrokerConfig& config_;
+  const Clock& clock_;
   TableFile file_;
   AttributeRules<Config> attribute_rules_{};
   std::function<void()> on_change_ = [] {};
@@ -107,7 +108,6 @@ class SettingsTable {
   void replace_locked(Table table);
   void publish_locked();
 
-  const Clock& clock_;
   const Format format_;
   const TableFile::Text text_;
   TableMark mark_;

@@ -36,7 +36,7 @@ constexpr std::int64_t kAnyAge = std::numeric_limits<std::int64_t>::max();
 bool changes_nothing(std::int32_t code) noexcept {
   using C = proto::RequestCode;
   return code == C::kPullMessage || code == C::kLitePullMessage ||
-         code == C::kQueryConsumerOffset || is_rebalance(code);
+         code == C::kQueryConsumerOffset || code == C::kGetMaxOffset || is_rebalance(code);
 }
 
 }  // namespace
@@ -90,14 +90,16 @@ bool Forwarder::take(const Request& request, bool admitted, bool polls) {
     write_reply(request.connection->out(), command, reply);
     return true;
   }
-  client_of(request.connection)
-      .queue.push_back({std::move(frame),
-                        command.opaque,
-                        command.kind,
-                        command.is_oneway(),
-                        read,
-                        forward_clock_ms(),
-                        memory.charge(bytes)});
+  Client& client = client_of(request.connection);
+  client.asked_offset =
+      client.asked_offset || command.code == proto::RequestCode::kQueryConsumerOffset;
+  client.queue.push_back({std::move(frame),
+                          command.opaque,
+                          command.kind,
+                          command.is_oneway(),
+                          read,
+                          forward_clock_ms(),
+                          memory.charge(bytes)});
   totals_.pending += read ? 0 : 1;
   busy_.insert(request.connection->id());
   return true;
@@ -131,6 +133,11 @@ bool Forwarder::knows(const net::Connection& connection) const {
   return found != clients_.end() &&
          (found->second.link != nullptr || !found->second.introduction.empty() ||
           !found->second.queue.empty());
+}
+
+bool Forwarder::has_asked_offset(const net::Connection& connection) const {
+  const auto found = clients_.find(connection.id());
+  return found != clients_.end() && found->second.asked_offset;
 }
 
 void Forwarder::note_producer(const net::ConnectionPtr& connection) {

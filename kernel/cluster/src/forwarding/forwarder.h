@@ -86,6 +86,8 @@ class Forwarder {
   void flush(const net::Connection& connection);
   /// Tells whether the master is told of this connection.
   bool knows(const net::Connection& connection) const;
+  /// Whether it has passed on a query of this client for a consumer group's offset.
+  bool has_asked_offset(const net::Connection& connection) const;
   void note_producer(const net::ConnectionPtr& connection);
   void on_close(const net::Connection& connection);
 
@@ -113,6 +115,7 @@ class Forwarder {
     net::ConnectionPtr connection{};
     bool closed = false;
     bool produces = false;
+    bool asked_offset = false;
     std::vector<Held> introduction{};
     std::size_t introduced = 0;  ///< This channel has carried so many frames of it.
     std::list<Held> queue{};

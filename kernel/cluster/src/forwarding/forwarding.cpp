@@ -26,6 +26,9 @@ bool is_for_master(const Forwarder& forwarder, const Request& request, const Rou
   if ((request.connection->entrance() & net::entrance::kGroup) != 0) {
     return code != proto::RequestCode::kForward;  // the client takes this port for broker id 0
   }
+  if (code == proto::RequestCode::kGetMaxOffset) {
+    return forwarder.has_asked_offset(*request.connection);  // see requests/group_starts.h
+  }
   switch (router.on_replica(code)) {
     case OnReplica::kForward:
     case OnReplica::kForwardOrServe:

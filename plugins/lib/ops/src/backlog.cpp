@@ -7,6 +7,7 @@
 #include "tenon/ops/waiting.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/queue_fields.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -61,13 +62,14 @@ Result<std::int64_t> uncommitted_in(const Cluster& cluster,
                                     const std::vector<QueueRange>& queues) {
   std::int64_t sum = 0;
   for (const QueueRange& range : queues) {
-    TENON_TRY(
-        const auto told,
-        cluster.call(
-            range.broker,
-            {proto::RequestCode::kQueryConsumerOffset,
-             {{"consumerGroup", group}, {"topic", topic}, {"queueId", std::to_string(range.queue)}},
-             {proto::ResponseCode::kQueryNotFound}}));
+    TENON_TRY(const auto told,
+              cluster.call(range.broker,
+                           {proto::RequestCode::kQueryConsumerOffset,
+                            {{"consumerGroup", group},
+                             {"topic", topic},
+                             {"queueId", std::to_string(range.queue)},
+                             {proto::kInspectsField, "true"}},
+                            {proto::ResponseCode::kQueryNotFound}}));
     sum += range.end - std::clamp(told.field_long("offset").value_or(0),
                                   range.begin,
                                   std::max(range.begin, range.end));

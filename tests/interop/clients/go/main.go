@@ -188,12 +188,16 @@ func received(m *primitive.MessageExt) object {
 }
 
 func consume(o options) int {
+	start := consumer.ConsumeFromFirstOffset
+	if o.one("start", "first") == "last" {
+		start = consumer.ConsumeFromLastOffset
+	}
 	c, err := rocketmq.NewPushConsumer(
 		consumer.WithNsResolver(primitive.NewPassthroughResolver([]string{o.one("namesrv", "")})),
 		consumer.WithGroupName(o.one("group", "")),
 		consumer.WithTls(o.one("tls", "") != ""),
 		consumer.WithCredentials(o.credentials()),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+		consumer.WithConsumeFromWhere(start))
 	if err != nil {
 		line(object{"error": err.Error()})
 		return 1

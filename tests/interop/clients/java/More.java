@@ -150,7 +150,7 @@ public class More {
         DefaultLitePullConsumer c = new DefaultLitePullConsumer(one("group", ""));
         c.setNamesrvAddr(one("namesrv", ""));
         c.setMqClientApiTimeout(15000);
-        c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        if (one("start", "first").equals("first")) c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         c.subscribe(one("topic", ""), one("tag", "*"));
         c.start();
         line("{\"event\":\"started\"}");

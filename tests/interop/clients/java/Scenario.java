@@ -178,7 +178,7 @@ public class Scenario {
         consumer.setNamesrvAddr(one(opt, "namesrv", ""));
         consumer.setMqClientApiTimeout(15000);
         if (opt.containsKey("namespace")) consumer.setNamespace(one(opt, "namespace", ""));
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        if (one(opt, "start", "first").equals("first")) consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         for (String topic : opt.get("topic")) {
             if (opt.containsKey("sql")) consumer.subscribe(topic, MessageSelector.bySql(one(opt, "sql", "")));
             else consumer.subscribe(topic, one(opt, "tag", "*"));
