@@ -275,12 +275,6 @@ def compacted(ctx):
     wait_left(site, {("compacted", "T", ""): 1})
 
 
-def set_counts(broker, write, read, topic="T"):
-    """As mqadmin does."""
-    fields = {**harness.topic_fields(topic, read), "writeQueueNums": write}
-    done(broker.call(remoting.UPDATE_TOPIC, fields))
-
-
 @case("drain-counts-groups-that-read-elsewhere")
 def groups_that_read_elsewhere(ctx):
     """Another consumer group has read everything, also the retries."""
@@ -317,15 +311,15 @@ def closed_queues(ctx):
         send(a, range(2), topic, 7)
     send(a, ["m"], queue=2)
     commit(a, "g", "T", 7, 1)
-    set_counts(a, 4, 2)
-    set_counts(a, 1, 1, "Unread")
+    site("topic", "create", "T", "--queues", 2, "--force")
+    site("topic", "create", "Unread", "--queues", 1, "--force")
     left = {("closed", "T", "g"): 2, ("closed", "Unread", ""): 2}
     drain = ("broker", "drain", "broker-a", "--force")
     assert {(x["kind"], x["topic"], x["group"]): x["messages"] for x in site.json(*drain, "--dry-run")["left"]} == left
     assert ["closed", "2", "T", "g"] in rows(site(*drain, "--dry-run").out) and not a.status()["draining_since_ms"]
     site(*drain)
     wait_left(site, left)
-    said = site("topic", "create", "T", "--queues", 2, *AT_ONCE).err
+    said = site("topic", "create", "T", "--queues", 1, *AT_ONCE).err
     assert "the queues from 2 on stay closed, and g has 2 messages to read; 8 queues would open them" in said, said
     site("topic", "create", "T", "--queues", 8)
     wait_left(site, {("lag", "T", "g"): 2, ("closed", "Unread", ""): 2})

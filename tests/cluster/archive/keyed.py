@@ -14,7 +14,6 @@ from tests.harness.grpc_wire import expect, message
 from tests.harness.keyed_site import by_hash, places
 from tests.harness.pair import SEGMENT, TOPIC, succeeds
 from tests.harness.pop_client import send
-from tests.harness.servers import topic_fields
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
 DEDUP = {"feature": [{"plugin": "tenon.feature.dedup", "options": {"window": "1h"}}]}
@@ -149,9 +148,6 @@ def cannot_choose(ctx):
         assert PRODUCERS_CHOOSE in run("topic", "create", name, "--compact", *more)
         assert "queue.choice" not in broker.topics()[name]["attributes"]
     assert queue_of_send(broker, "count-shuffleTopic-stateTopic", 7) == 7
-    fields = dict(topic_fields("Uneven", 4), readQueueNums=2, attributes=COMPACT)
-    done(broker.call(remoting.UPDATE_TOPIC, fields))
-    assert queue_of_send(broker, "Uneven", 0) == 0
 
 
 @case("a-restore-keeps-the-placement")

@@ -299,9 +299,17 @@ def unprotected_without_a_source(ctx):
 
 @case("queues-not-read")
 def queues_not_read(ctx):
-    """The source takes sends in a queue that it lets nobody read."""
-    source, copy = two_sites(ctx)
-    source.create("T", writeQueueNums=2)
+    """The source takes sends in a queue that it lets nobody read, as RocketMQ can. This one does so until its first
+    round of retention."""
+    source, copy = two_sites(ctx, {"retention": {"round_ms": 600_000}})
+    source.create("T", 2)
+    [node] = source.nodes
+    node.stop()
+    file = Path(node.store, "config", "topics.json")
+    table = json.loads(file.read_text())
+    table["topicConfigTable"]["T"]["readQueueNums"] = 1
+    file.write_text(json.dumps(table))
+    source.start()
     source.send("T", "a")
     source.send("T", "b", queue=1)
     copy.mirror("start", "--topics", "T")

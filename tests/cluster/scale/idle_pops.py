@@ -68,7 +68,9 @@ def wake_ups(ctx):
     broker = crowd.broker
     for topic in ("Fifo", "Full", "Other", "In_parts", "%RETRY%G0_In_parts", "Closed"):
         broker.create_topic(topic, 1)
-    done(broker.call(UPDATE_TOPIC, dict(topic_fields("Grows", 2), readQueueNums=1)))
+    broker.create_topic("Grows", 2)
+    send(broker, "f", "Grows", queue=1)
+    done(broker.call(UPDATE_TOPIC, dict(topic_fields("Grows", 1), closeQueues="true")))
     crowd.park().wait_quiet()
 
     fifo = Consumer(broker, "G0", "Fifo", order="true")
@@ -95,7 +97,6 @@ def wake_ups(ctx):
     done(broker.call(DELETE_GROUP, {"groupName": "G0_In_parts"}))  # the send has made it, and it would own that topic
     assert response().ext["hasMsg"] == "true"
 
-    send(broker, "f", "Grows", queue=1)
     response = waiting(Consumer(broker, "G0", "Grows"))
     broker.create_topic("Grows", 2)
     assert bodies(response()) == ["f"]

@@ -1,5 +1,6 @@
 // Administration of topics: 17, 18, 21, 215, 305, 351, 5002 (spec: broker §15.3, remoting §7.1).
 #include "admin/handlers.h"
+#include "admin/read_queues.h"
 #include "log/log.h"
 #include "requests/remarks.h"
 #include "role/deletions.h"
@@ -14,6 +15,7 @@
 #include "tenon/proto/deletion_list.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/message.h"
+#include "tenon/proto/queue_fields.h"
 
 #include <fmt/format.h>
 
@@ -71,21 +73,26 @@ Result<Topics::Update> parse_topic(const proto::CommandView& c) {
   return update;
 }
 
-Result<> amend_updates(Topics& topics, std::vector<Topics::Update>& updates) {
+Result<> amend_updates(const TopicDeps& s,
+                       const Request& request,
+                       std::vector<Topics::Update>& updates) {
+  const bool closes = request.command.field(proto::kCloseQueuesField) == "true";
   std::set<std::string> asked;
   for (auto& [config, changes] : updates) {
-    const TopicPtr old = topics.find(config.name);
+    ReadQueues{s.log, s.topics, s.offsets}.amend(
+        config, closes ? SurplusQueues::kClose : SurplusQueues::kKeep);
+    const TopicPtr old = s.topics.find(config.name);
     TENON_TRY(
-        topics.attribute_rules().amend(old ? &old->config() : nullptr, config, changes, asked));
+        s.topics.attribute_rules().amend(old ? &old->config() : nullptr, config, changes, asked));
   }
   return ok();
 }
 
-/// A group that consumes a topic gets an offset in each queue that is added. Without one it would
-/// count as new there, and skip the queue's messages once the first has expired.
-Result<> update_topics(const TopicDeps& s, std::vector<Topics::Update> updates) {
+Result<> update_topics(const TopicDeps& s,
+                       const Request& request,
+                       std::vector<Topics::Update> updates) {
   std::vector<std::pair<TopicPtr, std::int32_t>> grown;  // as it was, and its new count
-  TENON_TRY(amend_updates(s.topics, updates));
+  TENON_TRY(amend_updates(s, request, updates));
   for (const Topics::Update& update : updates) {
     const TopicPtr old = s.topics.find(update.config.name);
     if (old != nullptr && old->config().read_queue_count < update.config.read_queue_count) {
@@ -94,16 +101,7 @@ Result<> update_topics(const TopicDeps& s, std::vector<Topics::Update> updates) 
   }
   TENON_TRY(s.topics.update(std::move(updates)));
   for (const auto& [old, count] : grown) {
-    for (const std::string& group : s.offsets.groups_of(old->name())) {
-      for (std::int32_t id = old->config().read_queue_count; id < count; ++id) {
-        const tenon_queue queue = s.log.find_queue(old->name(), static_cast<std::uint32_t>(id));
-        if (s.offsets.query(group, old->name(), id) < 0 &&
-            s.offsets.commit_checked(
-                group, old->name(), id, s.log.expired_below(s.log.bounds(queue).min_offset))) {
-          s.offsets.note_reset({group, old->name(), id});
-        }
-      }
-    }
+    ReadQueues{s.log, s.topics, s.offsets}.place_groups(*old, count);
   }
   return grown.empty() ? ok() : s.offsets.sync();
 }
@@ -113,7 +111,7 @@ Result<Reply> update_topic(const TopicDeps& s, const Request& request) {
     return std::move(*refused);
   }
   TENON_TRY(auto config, parse_topic(request.command));
-  TENON_TRY(update_topics(s, std::vector{std::move(config)}));
+  TENON_TRY(update_topics(s, request, std::vector{std::move(config)}));
   Reply reply;
   reply.remark = remark::kNotSet;
   return reply;
@@ -143,11 +141,11 @@ Result<Reply> update_topic_list(const TopicDeps& s, const Request& request) {
     topics.push_back(std::move(topic));
   }
   if (request.command.code == proto::CheckCode::kTopics) {
-    TENON_TRY(amend_updates(s.topics, topics));
+    TENON_TRY(amend_updates(s, request, topics));
     TENON_TRY(s.topics.check(std::move(topics)));
     return Reply();
   }
-  TENON_TRY(update_topics(s, std::move(topics)));
+  TENON_TRY(update_topics(s, request, std::move(topics)));
   return Reply();
 }
 

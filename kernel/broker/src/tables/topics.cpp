@@ -291,6 +291,7 @@ Result<std::unique_lock<std::mutex>> Topics::prepare(std::vector<Update>& update
       // Trap: a 5.x broker that gets the folder back needs its attributes, queue.type above all.
       config.extra.insert(old->config().extra.begin(), old->config().extra.end());
     }
+    std::erase_if(config.extra, [](const auto& member) { return member.second == "null"; });
     if (attribute_rules_.names_guarded(attributes)) {
       config.extra.erase(kUnconfirmed);
     }
@@ -327,6 +328,21 @@ Result<> Topics::update(std::vector<Update> updates) {
   auto written = persist();
   on_change_();
   return written;
+}
+
+TopicPtr Topics::set_read_queues(const Topic& old, std::int32_t count) {
+  TopicPtr changed;
+  {
+    const std::scoped_lock lock(mutex_);
+    if (entries_.get(old.name()).get() != &old) {
+      return nullptr;
+    }
+    proto::TopicConfig config = old.config();
+    config.read_queue_count = count;
+    changed = put_own_locked(std::move(config), ChangeBy::kBroker);
+  }
+  on_change_();
+  return changed;
 }
 
 void Topics::erase_locked(std::string_view name) {

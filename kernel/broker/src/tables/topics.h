@@ -96,12 +96,15 @@ class Topics final : public SettingsTable<Topic, proto::TopicConfig, proto::Topi
     proto::TopicConfig config{};
     AttributeChanges attributes{};
   };
-  /// Replaces or adds all of them or none; persists.
+  /// Replaces or adds all of them or none; persists. A topic keeps the further members of its entry, except
+  /// those that the update gives as null.
   /// @return kInvalid, kLimit, or why the file could not be written
   Result<> update(std::vector<Update> updates);
   Result<> update(proto::TopicConfig config) {
     return update(std::vector<Update>{{std::move(config), {}}});
   }
+  /// Does not persist. @return null, and changes nothing, if the table no longer has `old`
+  TopicPtr set_read_queues(const Topic& old, std::int32_t count);
   /// Fails as update() would, and changes nothing.
   Result<> check(std::vector<Update> updates);
   /// The broker's permission, which limits that of all topics, is another one: name servers must

@@ -11,6 +11,7 @@
 #include "tenon/proto/check_codes.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/message.h"
+#include "tenon/proto/queue_fields.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -155,8 +156,13 @@ void add_topic_step(Plan& plan,
                     const std::string& broker,
                     std::string effect,
                     const proto::TopicConfig& c,
-                    const AttributeEdits& edits) {
-  plan.add(broker, std::move(effect), topic_request(c, edits));
+                    const AttributeEdits& edits,
+                    std::int32_t was_readable = 0) {
+  Request request = topic_request(c, edits);
+  if (c.read_queue_count < was_readable) {
+    request.fields[proto::kCloseQueuesField] = "true";
+  }
+  plan.add(broker, std::move(effect), std::move(request));
   plan.steps.back().check = {proto::CheckCode::kTopics, topic_entry(c, edits)};
 }
 
@@ -193,14 +199,27 @@ void warn_once(Plan& plan, std::string_view warning) {
   }
 }
 
+/// A queue that takes sends is readable, whatever `read_queues` says.
+std::int32_t wanted_read_queues(const TopicChange& change,
+                                std::int32_t write_queues,
+                                std::int32_t otherwise,
+                                Plan& plan) {
+  if (change.read_queues.value_or(write_queues) < write_queues) {
+    warn_once(plan, "read_queues is below queues, but every queue that takes sends stays readable");
+  }
+  return std::max(change.read_queues.value_or(otherwise), write_queues);
+}
+
 /// How many queues are readable after the change.
 std::int32_t plan_read_queues(const Cluster& cluster,
                               const std::string& broker,
                               const proto::TopicConfig& has,
                               const TopicChange& change,
                               Plan& plan) {
-  const std::int32_t wanted =
-      change.read_queues.value_or(change.queues.value_or(has.read_queue_count));
+  const std::int32_t wanted = wanted_read_queues(change,
+                                                 change.queues.value_or(has.write_queue_count),
+                                                 change.queues.value_or(has.read_queue_count),
+                                                 plan);
   const std::int32_t first_closed = std::max(wanted, has.read_queue_count);
   if (change.queues && (wanted != has.read_queue_count || change.queues != has.write_queue_count)) {
     if (const std::string held = what_closed_queues_hold(cluster, broker, has.name, first_closed);
@@ -258,7 +277,7 @@ void plan_topic_creation(const Cluster& cluster,
                          const TopicChange& change,
                          Plan& plan) {
   c.write_queue_count = change.queues.value_or(c.write_queue_count);
-  c.read_queue_count = change.read_queues.value_or(c.write_queue_count);
+  c.read_queue_count = wanted_read_queues(change, c.write_queue_count, c.write_queue_count, plan);
   c.perm = change.permission.value_or(c.perm);
   Differences unshown;
   set_topic_flags(c, change, unshown);
@@ -345,7 +364,7 @@ Result<> plan_topic_update(const Cluster& cluster,
         "queues that have had messages keep an entry for each message; before RocketMQ takes the "
         "store back, they must be rebuilt");
   }
-  add_topic_step(plan, broker, differences.text(), c, edits);
+  add_topic_step(plan, broker, differences.text(), c, edits, has.read_queue_count);
   if (readable < has.read_queue_count && !change.force) {
     // The plan may have waited for a person.
     auto& run = plan.steps.back().run;

@@ -84,8 +84,7 @@ bool can_choose_by_key(const tenon_attribute_change& topic, std::span<const teno
   const tenon_kv* const type = find_change(changes, "+=", "message.type");
   // RocketMQ Streams looks for a state in the queue with the number of its source.
   return !plugin::text(topic.name).ends_with("-stateTopic") &&
-         (type == nullptr || plugin::text(type->value) != "PRIORITY") && after.write_queues > 0 &&
-         after.read_queues >= after.write_queues;
+         (type == nullptr || plugin::text(type->value) != "PRIORITY") && after.write_queues > 0;
 }
 
 }  // namespace
