@@ -38,6 +38,7 @@ from tests.harness.filtering import (
 )
 from tests.harness.findings import findings, wait_ended, wait_found
 from tests.harness.pair import TOPIC, Pair, fails, succeeds, wait_tables
+from tests.harness.pop_client import Consumer
 from tests.harness.raft_group import Group
 from tests.harness.remoting import ALL_GROUPS, CHECK_CLIENT, HEARTBEAT, PULL, UPDATE_OFFSET, UPDATE_TOPIC
 
@@ -118,24 +119,56 @@ def earlier_bitmaps(ctx):
     assert read() == [b"old"]
 
 
-@case("unread-text")
-def unread_text(ctx):
-    """It is accepted, logged once, and a finding that names the group, however the expression has come."""
+def check_client(c, group, sql):
+    return c.call(CHECK_CLIENT, None, json.dumps({"group": group, "subscriptionData": subscription(sql)}).encode())
+
+
+@case("unread-text/rejected")
+def unread_text_rejected(ctx):
+    """The error shows the text, however the expression has come."""
     broker = lone(ctx, DEFAULT_FILTERS)
+    with broker.client() as c:
+        for rest in ("ORR b = 2", "b = 2", ") OR b = 2", ", b = 2"):
+            sql = f"a = 1 {rest}"
+            subscribe(c, "pushed", sql)
+            responses = [
+                (BAD_EXPRESSION, check_client(c, "pushed", sql)),
+                (NO_EXPRESSION, c.call(PULL, pull_fields("pushed", TOPIC))),
+                (BAD_EXPRESSION, c.call(PULL, pull_fields("pulls", TOPIC, sql=sql))),
+                (BAD_EXPRESSION, Consumer(broker, "pops", TOPIC).ask(expType="SQL92", exp=sql)),
+            ]
+            for code, response in responses:
+                assert response.code == code and "left over" in response.remark and rest in response.remark, response
+        done(check_client(c, "pushed", "a = 1 /* why */ "))
+
+
+@case("unread-text/stored")
+def unread_text_stored(ctx):
+    """RocketMQ's dialects take it, as earlier releases did. The group that has stored it goes on, with a finding."""
+    lenient = {"plugin": "tenon.filter.sql92", "options": {"dialect": "5.x"}}
+    broker = lone(ctx, {**DEFAULT_FILTERS, "filter": [lenient]})
     send(broker, [b"one"], a=1, b=1)
     mistaken = "a = 1 ADN b = 2"
     with broker.client() as c:
         subscribe(c, "pushed", mistaken)
-        assert pulled(c, "pushed", TOPIC) == [b"one"]
-        wait_found(broker, "filter_doubtful", "group pushed", "ignored: ADN b = 2")
-        subscribe(c, "pushed", "a = 1 AND b = 2", version=2)
-        wait_ended(broker, "filter_doubtful")
         assert pulled(c, "sound", TOPIC, "a = 1") == pulled(c, "pulls", TOPIC, mistaken) == [b"one"]
         wait_found(broker, "filter_doubtful", "group pulls")
         assert popped(c, "pops", mistaken, 1) == [b"one"]
-    assert "sound" not in wait_found(broker, "filter_doubtful", "group pulls", "group pops")["cause"]
-    broker.wait_logged("may skip wanted messages", "group pops")
-    assert broker.output().count("may skip wanted messages") == 3
+        assert "sound" not in wait_found(broker, "filter_doubtful", "group pulls", "group pops")["cause"]
+        broker.wait_logged("may skip wanted messages", "group pops")
+        assert broker.output().count("may skip wanted messages") == 3
+    broker.stop()
+    del broker.config["filter"]
+    with broker.start().client() as c:
+        done(check_client(c, "pushed", mistaken))
+        subscribe(c, "pushed", mistaken, version=2)
+        succeeds(reload(broker, SQL))
+        assert pulled(c, "pushed", TOPIC) == [b"one"]
+        wait_found(broker, "filter_doubtful", "group pushed", "ignored: ADN b = 2")
+        subscribe(c, "pushed", "a = 1 AND b = 2", version=3)
+        wait_ended(broker, "filter_doubtful")
+        assert pulled(c, "pushed", TOPIC, mistaken) == popped(c, "pushed", mistaken, 1) == [b"one"]
+        assert c.call(PULL, pull_fields("other", TOPIC, sql=mistaken)).code == BAD_EXPRESSION
 
 
 @case("every-protocol")

@@ -199,7 +199,7 @@ Result<FilterPtr> ConsumerFilters::subscribe(std::string_view group,
     next->expression = data.sub_string;
     Result<FilterPtr> compiled =
         budget_.has_room(filter_bytes(*next))
-            ? filters_.compile(as, data.sub_string)
+            ? filters_.compile(as, data.sub_string, group)
             : Result<FilterPtr>(limit_reached(
                   "filter_bytes_max", budget_.max_bytes(), "delete unused consumer groups"));
     if (compiled.has_error()) {
@@ -412,7 +412,7 @@ Result<> ConsumerFilters::read(std::string_view text) {
         return ok();
       }
       filter->compiled_as = type_for(group, filter->type);
-      auto compiled = filters_.compile(filter->compiled_as, filter->expression);
+      auto compiled = filters_.compile_stored(filter->compiled_as, filter->expression, group);
       if (compiled.has_error() || is_tag(filter->compiled_as)) {
         log_warn("broker",
                  "expression of a group forgotten group={} topic={} reason={}",

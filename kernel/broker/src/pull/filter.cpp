@@ -3,6 +3,7 @@
 #include "tables/attributes.h"
 
 #include "tenon/base/text.h"
+#include "tenon/proto/filter_flags.h"
 #include "tenon/proto/tag_expression.h"
 
 #include <fmt/format.h>
@@ -130,14 +131,34 @@ std::string Filters::expression_types() const {
   });
 }
 
-Result<FilterPtr> Filters::compile(std::string_view type, std::string_view text) const {
+std::uint32_t Filters::flags_for(std::string_view group, std::string_view text) const {
+  const std::scoped_lock lock(mutex_);
+  const auto texts = tolerated_.find(group);
+  return texts != tolerated_.end() && texts->second.contains(text) ? proto::kCompileStored : 0;
+}
+
+Result<FilterPtr> Filters::compile_stored(std::string_view type,
+                                          std::string_view text,
+                                          std::string_view group) const {
+  if (auto filter = compile(type, text)) {
+    return filter;
+  }
+  TENON_TRY(FilterPtr filter, compile_live(type, text, proto::kCompileStored));
+  const std::scoped_lock lock(mutex_);
+  tolerated_[std::string(group)].emplace(text);
+  return filter;
+}
+
+Result<FilterPtr> Filters::compile(std::string_view type,
+                                   std::string_view text,
+                                   std::string_view group) const {
   if (type.empty()) {
     type = kTagType;
   }
   if (type == kTagType && names_no_tag(text)) {
     return FilterPtr{};
   }
-  auto filter = compile_live(type, text);
+  auto filter = compile_live(type, text, group.empty() ? 0 : flags_for(group, text));
   if (filter.has_value() || type != kSqlType) {
     return filter;
   }
@@ -187,6 +208,8 @@ Result<FilterPtr> Filters::compiled(std::string_view asked,
     return compile(asked, text);
   }
   const std::string type = filter_type_of(group, asked);
+  const std::string_view owner = group != nullptr ? group->name : std::string_view();
+  const std::uint32_t flags = flags_for(owner, text);
   const auto use = [group](Kept& kept) {
     if (group != nullptr && kept.filter != nullptr) {
       kept.users.insert(group->name);
@@ -196,20 +219,20 @@ Result<FilterPtr> Filters::compiled(std::string_view asked,
   {
     const std::scoped_lock lock(mutex_);
     const auto it = std::find_if(kept_.begin(), kept_.end(), [&](const Kept& k) {
-      return k.type == type && k.text == text;
+      return k.type == type && k.text == text && k.flags == flags;
     });
     if (it != kept_.end()) {
       std::rotate(kept_.begin(), it, it + 1);
       return use(kept_.front());
     }
   }
-  auto filter = compile(type, text);
+  auto filter = compile(type, text, owner);
   if (filter.has_value()) {
     const std::scoped_lock lock(mutex_);
     if (kept_.size() >= kKept) {
       kept_.pop_back();
     }
-    return use(*kept_.insert(kept_.begin(), Kept{type, std::string(text), filter.value()}));
+    return use(*kept_.insert(kept_.begin(), Kept{type, std::string(text), flags, filter.value()}));
   }
   return filter;
 }

@@ -116,7 +116,15 @@ class Filters {
   std::string expression_types() const;  ///< all but TAG, for a message
   /// @param type  empty = TAG. @return kUnsupported for an unknown type, kInvalid with the parser's
   /// message
-  Result<FilterPtr> compile(std::string_view type, std::string_view text) const;
+  /// @param group  whose it is; it may go on using what compile_stored() has taken for it
+  Result<FilterPtr> compile(std::string_view type,
+                            std::string_view text,
+                            std::string_view group = {}) const;
+  /// The same for an expression from the store, which the plug-in may take though it rejects new ones
+  /// like it. Thread: start.
+  Result<FilterPtr> compile_stored(std::string_view type,
+                                   std::string_view text,
+                                   std::string_view group) const;
   /// The same for an expression that comes with every pull: the last kKept expressions of plug-ins
   /// are kept, so that each is compiled once. @param group  whose it is, for its filter.type
   Result<FilterPtr> compiled(std::string_view asked,
@@ -131,6 +139,7 @@ class Filters {
   struct Kept {
     std::string type{};
     std::string text{};
+    std::uint32_t flags = 0;
     FilterPtr filter{};
     std::set<std::string> users{};
   };
@@ -147,17 +156,22 @@ class Filters {
   static Result<std::unique_ptr<const Filter>> built_in_filter(std::string_view type,
                                                                std::string_view text);
   void forget_kept();
+  std::uint32_t flags_for(std::string_view group, std::string_view text) const;
   // plugin_filters.cpp
   static Result<std::unique_ptr<Compiled>> compile_with(const Types& types,
                                                         std::string_view type,
-                                                        std::string_view text);
-  Result<FilterPtr> compile_live(std::string_view type, std::string_view text) const;
+                                                        std::string_view text,
+                                                        std::uint32_t flags);
+  Result<FilterPtr> compile_live(std::string_view type,
+                                 std::string_view text,
+                                 std::uint32_t flags = 0) const;
 
   Snapshot<Types> types_;
   mutable std::mutex live_mutex_{};
   mutable Expressions live_{};  ///< those that plug-ins have compiled and somebody holds
   mutable std::mutex mutex_{};
-  mutable std::vector<Kept> kept_{};  ///< the last used one first
+  mutable std::vector<Kept> kept_{};                                 ///< the last used one first
+  mutable TextMap<std::set<std::string, std::less<>>> tolerated_{};  ///< stored texts, by group
 };
 
 }  // namespace tenon::broker

@@ -165,9 +165,13 @@ struct Filters::Compiled {
 };
 
 struct Filters::Expression {
-  Expression(std::string_view of_type, std::string_view source, std::unique_ptr<Compiled> first)
+  Expression(std::string_view of_type,
+             std::string_view source,
+             std::uint32_t with_flags,
+             std::unique_ptr<Compiled> first)
       : type(of_type),
         text(source),
+        flags(with_flags),
         compiled(first.release()) {}
   ~Expression() { delete compiled.load(); }
   Expression(const Expression&) = delete;
@@ -181,6 +185,7 @@ struct Filters::Expression {
 
   const std::string type;
   const std::string text;
+  const std::uint32_t flags;
   std::atomic<const Compiled*> compiled;
 };
 
@@ -229,7 +234,8 @@ class Filters::LiveFilter final : public Filter {
 
 Result<std::unique_ptr<Filters::Compiled>> Filters::compile_with(const Types& types,
                                                                  std::string_view type,
-                                                                 std::string_view text) {
+                                                                 std::string_view text,
+                                                                 std::uint32_t flags) {
   auto compiled = std::make_unique<Compiled>();
   const auto found = types.plugins.find(type);
   if (found == types.plugins.end()) {
@@ -240,8 +246,8 @@ Result<std::unique_ptr<Filters::Compiled>> Filters::compile_with(const Types& ty
   tenon_filter_expr* expr = nullptr;
   host::ErrorBuffer error;
   const host::Call call(plugin.meter, "compile");
-  const tenon_status status =
-      plugin->compile(plugin.self, host::abi_str(type), host::abi_str(text), 0, &expr, error.raw());
+  const tenon_status status = plugin->compile(
+      plugin.self, host::abi_str(type), host::abi_str(text), flags, &expr, error.raw());
   if (call.result(status, error.raw()) < 0) {
     return error.make_error(status);
   }
@@ -249,15 +255,17 @@ Result<std::unique_ptr<Filters::Compiled>> Filters::compile_with(const Types& ty
   return compiled;
 }
 
-Result<FilterPtr> Filters::compile_live(std::string_view type, std::string_view text) const {
+Result<FilterPtr> Filters::compile_live(std::string_view type,
+                                        std::string_view text,
+                                        std::uint32_t flags) const {
   const ReadSection section;  // keeps the types and their instances
   for (;;) {
     const Types* const types = types_.read([](const Types& now) { return &now; });
-    TENON_TRY(auto compiled, compile_with(*types, type, text));
+    TENON_TRY(auto compiled, compile_with(*types, type, text, flags));
     if (types->plugins.find(type) == types->plugins.end()) {
       return FilterPtr(std::move(compiled->filter));
     }
-    Expressions arriving{std::make_shared<Expression>(type, text, std::move(compiled))};
+    Expressions arriving{std::make_shared<Expression>(type, text, flags, std::move(compiled))};
     const std::scoped_lock lock(live_mutex_);
     if (types->version == version()) {
       live_.splice(live_.begin(), arriving);
@@ -283,7 +291,7 @@ Result<> Filters::replace(std::span<const host::Interface<tenon_filter>> plugins
       if (fresh.contains(expression)) {
         continue;
       }
-      auto compiled = compile_with(*types, expression->type, expression->text);
+      auto compiled = compile_with(*types, expression->type, expression->text, expression->flags);
       if (!compiled) {
         return Error{Errc::kConflict,
                      fmt::format("a subscription has the {} expression \"{}\": {}",

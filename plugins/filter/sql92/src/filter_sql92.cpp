@@ -4,6 +4,7 @@
 #include "program.h"
 
 #include "tenon/plugin.hpp"
+#include "tenon/proto/filter_flags.h"
 
 #include <algorithm>
 #include <iterator>
@@ -17,6 +18,16 @@ using tenon::plugin::text;
 
 const Program& of(const tenon_filter_expr* e) {
   return *reinterpret_cast<const Program*>(e);
+}
+
+/// RocketMQ ignores it, so that `a = 1 ORR b = 2` skips the messages with `b = 2`.
+void reject_unread_text(const Program& program, std::string_view expression) {
+  if (const std::string& unread = program.unread(); !unread.empty()) {
+    throw SyntaxError{
+        "text is left over behind the expression, so check its operators and parentheses: " +
+            unread,
+        static_cast<std::uint32_t>(expression.size() - unread.size())};
+  }
 }
 
 struct Sql92Filter {
@@ -72,9 +83,8 @@ struct Sql92Filter {
                        std::uint32_t flags,
                        tenon_filter_expr** out,
                        tenon_error* err) {
-    static_cast<void>(flags);
     std::uint32_t where = 0;
-    return build(type, expression, &where, err, [out](Program&& program) {
+    return build(type, expression, flags, &where, err, [out](Program&& program) {
       *out = reinterpret_cast<tenon_filter_expr*>(new Program(std::move(program)));
     });
   }
@@ -85,7 +95,7 @@ struct Sql92Filter {
                         tenon_str expression,
                         std::uint32_t* where,
                         tenon_error* err) {
-    return build(type, expression, where, err, [](Program&&) {});
+    return build(type, expression, 0, where, err, [](Program&&) {});
   }
 
   void explain(const tenon_filter_expr* e, const tenon_sink* out) {
@@ -129,15 +139,23 @@ struct Sql92Filter {
 
  private:
   template <class Use>
-  tenon_status build(
-      tenon_str type, tenon_str expression, std::uint32_t* where, tenon_error* err, Use use) {
+  tenon_status build(tenon_str type,
+                     tenon_str expression,
+                     std::uint32_t flags,
+                     std::uint32_t* where,
+                     tenon_error* err,
+                     Use use) {
     *where = 0;
     if (text(type) != kTypes[0]) {
       return tenon::plugin::fail(
           err, TENON_UNSUPPORTED, "expression type " + std::string(text(type)) + " is not SQL92");
     }
     try {
-      use(tenon::filter_sql92::compile(text(expression), dialect_, limits_));
+      Program program = tenon::filter_sql92::compile(text(expression), dialect_, limits_);
+      if (dialect_ == Dialect::kExtended && (flags & tenon::proto::kCompileStored) == 0) {
+        reject_unread_text(program, text(expression));
+      }
+      use(std::move(program));
       return TENON_OK;
     } catch (const SyntaxError& error) {
       *where = error.where;

@@ -154,7 +154,7 @@ TEST_SUITE("broker/filter") {
     const auto wrong =
         c.call(pull_command({.subscription = "num > '3'", .expression_type = "SQL92"}));
     CHECK(wrong.code == 23);
-    CHECK(wrong.remark == "parse the consumer's subscription failed");
+    CHECK(wrong.remark.starts_with("parse the consumer's subscription failed ("));
   }
 
   TEST_CASE("a pull is answered 27 while the expression of its group does not compile") {
@@ -165,8 +165,8 @@ TEST_SUITE("broker/filter") {
     REQUIRE(c.call(heartbeat_command(sql_beat("CG", "num >"))).code == 0);
     const auto r = c.call(pull_command({.sys_flag = 0, .sub_version = 1}));
     CHECK(r.code == 27);
-    CHECK(r.remark ==
-          "The broker's consumer filter data is not exist!Your expression may be wrong!");
+    CHECK(r.remark.starts_with(
+        "The broker's consumer filter data is not exist!Your expression may be wrong! ("));
     REQUIRE(c.call(heartbeat_command(sql_beat("CG", "num > 0", 2))).code == 0);
     CHECK(numbers(c.call(pull_command({.sys_flag = 0, .sub_version = 2}))) ==
           std::vector<int>{1, 2});
