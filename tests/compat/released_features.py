@@ -110,9 +110,10 @@ def carry_on(broker, written):
     ], found
     reader.change(handles["lite"], **ROOM)
     # Releases up to 1.2.0 settled a message that was acknowledged out of order.
-    for expected in written.get("chats to come", [[1, 1], [3, 0]]):
+    for i, (body, attempts) in enumerate(written.get("chats to come", [[1, 1], [3, 0]])):
         (chat,) = reader.take(1, code=remoting.POP_LITE)
-        assert [int(chat.body), chat.reconsume] == expected, (chat.body, chat.reconsume)
+        # Releases up to 1.5.0 also counted an attempt of those behind the first.
+        assert int(chat.body) == body and chat.reconsume in (attempts, 0 if i else attempts), (i, chat.reconsume)
         reader.ack(chat, **ROOM)
     with broker.client() as c:
         sent = done(c.call(remoting.SEND_BATCH, c.send_header(BATCHES, 0, batch=True), guarded.batch({}, {}))).ext

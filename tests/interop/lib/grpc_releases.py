@@ -19,13 +19,21 @@ class Release:
         self.producer, self.numbers = s.open("producer", self.topic), itertools.count()
         self.sent, self.running, self.tags = [], [], {}
 
+    def own_process(self):
+        """For a member whose end matters: a Go consumer that is closed stays connected until its process ends."""
+        return self.s.ctx.keep(Driver(self.s.language, self.s.ctx.temp(f"{self.group}-{next(self.numbers)}")))
+
     def start(self, tags):
-        member = self.s.open(self.kind, self.topic, self.group, tags=tags)
-        self.running.append(member)
+        driver = self.own_process() if tags == NEW else self.s.driver
+        member = driver.open(self.kind, self.s.site.endpoints, self.topic, self.group, tags=tags)
+        self.running.append((member, driver))
         self.tags[member] = tags.split(" || ")
 
     def stop_oldest(self):
-        self.running.pop(0).close()
+        member, driver = self.running.pop(0)
+        member.close()
+        if driver is not self.s.driver:
+            driver.kill()
 
     def send(self, *tags):
         for tag in tags * 6:
@@ -40,7 +48,7 @@ class Release:
             return {text for text in self.sent if text.split()[0] in tags} - set(self.consumed())
 
         def step():
-            for member in self.running if self.kind == "simple" else ():
+            for member, _ in self.running if self.kind == "simple" else ():
                 for message in member.receive():
                     member.shown.append(message)
                     member.ack(message)
@@ -63,9 +71,8 @@ class Release:
             self.wait_consumed("paid", "refunded")
         in_order = list(dict.fromkeys(self.consumed()))
         assert not self.fields or in_order == self.sent, in_order
-        # The last new member takes nothing more before the rollback ends it. It has its own process, because a Go
-        # consumer that is closed stays connected.
-        doomed = self.s.ctx.keep(Driver(self.s.language, self.s.ctx.temp(self.group)))
+        # The last new member takes nothing more before the rollback ends it.
+        doomed = self.own_process()
         doomed.open("simple", self.s.site.endpoints, self.topic, self.group, tags=NEW)
         self.stop_oldest()
         self.send("refunded", "paid")
