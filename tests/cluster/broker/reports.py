@@ -119,6 +119,7 @@ class Site:
         done(c.call(HEARTBEAT, body=json.dumps({"clientID": "sender", "producerDataSet": groups}).encode()))
 
     def consume(self, c, first, second, sql, twin):
+        done(second.pull("Orders", 0, 0, 3, group="Push"))
         join(first, "first", "Push", "Orders", "A")
         join(second, "second", "Push", "Orders", "B")
         join(c, "gone", "Gone", "Orders", "B")
@@ -134,7 +135,6 @@ class Site:
         }
         for member in (sql, twin):
             done(member.call(HEARTBEAT, body=json.dumps({"clientID": "twin", "consumerDataSet": [data]}).encode()))
-        done(second.pull("Orders", 0, 0, 3, group="Push"))
         done(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "Idle", "retryQueueNums": 0}).encode()))
         for group, topic, offset in (
             ("Push", "Orders", 2),

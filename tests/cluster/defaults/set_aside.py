@@ -170,7 +170,8 @@ def late_commit(ctx):
     old, new = release_begins(site)
     old.leave()
     new.take_over().pull(count=1)
-    old.commit()
+    refused = old.call(remoting.UPDATE_OFFSET, TOPIC, commitOffset=old.next[TOPIC])
+    assert "set aside" in refused.remark, refused.remark
     assert Member(site, "newer", "b || a").take_over().consume() == ["b1", "b2"]
 
 

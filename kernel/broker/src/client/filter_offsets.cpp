@@ -189,16 +189,23 @@ std::optional<std::int64_t> FilterOffsets::start(const GroupQueue& queue,
 
 /// A connection that is no member may be the owner's after a restart, or that of a member that has left.
 /// The latter would move an owner that catches up past what is set aside for it.
-bool FilterOffsets::takes_commit(const GroupQueue& queue, std::uint64_t connection) const {
+Result<bool> FilterOffsets::takes_commit(const GroupQueue& queue, std::uint64_t connection) const {
   std::optional<Table> known = table(queue);
   if (!known) {
     return true;
   }
-  const std::string name = filter_of(queue, connection);
-  const auto is_ahead = [&known](const FilterOffset& one) { return one.offset > known->committed; };
-  return name.empty() ? std::ranges::none_of(known->others, is_ahead) ||
-                            connection == d_.offsets.positions().find(queue).puller
-                      : known->find(name) == nullptr;
+  if (const std::string name = filter_of(queue, connection); !name.empty()) {
+    return known->find(name) == nullptr;
+  }
+  const std::int64_t reached = std::max(known->owner.offset, known->committed);
+  const auto is_ahead = [reached](const FilterOffset& one) { return one.offset > reached; };
+  if (std::ranges::any_of(known->others, is_ahead) &&
+      connection != d_.offsets.positions().find(queue).puller) {
+    return Error{Errc::kStale,
+                 "a member is reading what was set aside for its filter, so only it may commit; "
+                 "reset the offset to move it"};
+  }
+  return true;
 }
 
 void FilterOffsets::forget(const GroupQueue& queue) {

@@ -71,8 +71,8 @@ class FilterOffsets {
   Turn pull(const GroupQueue& queue, const Pull& pull);
   /// Returns where a member starts, unless that is the committed offset.
   std::optional<std::int64_t> start(const GroupQueue& queue, std::uint64_t connection) const;
-  /// Returns false for a commit that says nothing about the owner, such as the last of the one before.
-  bool takes_commit(const GroupQueue& queue, std::uint64_t connection) const;
+  /// Returns false for a member that is not the owner, and kStale for a connection that may have been one.
+  Result<bool> takes_commit(const GroupQueue& queue, std::uint64_t connection) const;
   /// What was set aside is then delivered or skipped like any message.
   void forget(const GroupQueue& queue);
 

@@ -95,7 +95,8 @@ Result<bool> commit_offset(const ConsumerOffsetDeps& s,
   TENON_TRY(
       const bool counts,
       position.commit(offset, request.connection->id(), c.field(proto::kSeekField) == "true"));
-  if (counts && s.filter_offsets.takes_commit(q, request.connection->id())) {
+  TENON_TRY(const bool is_owners, s.filter_offsets.takes_commit(q, request.connection->id()));
+  if (counts && is_owners) {
     TENON_TRY(s.offsets.commit_checked(q.group, q.topic, q.queue_id, offset));
   }
   return counts;

@@ -78,7 +78,7 @@ struct HandlerEntry {
   std::string_view replica_remark{};  ///< empty = where the master is
   bool polls = false;  ///< it may be parked for long, and be repeated at a new master
   std::function<bool(const Request&)> is_quick{};  ///< true: it runs as kInline all the same
-  LatencyHistogram* latency = nullptr;  ///< set by the router
+  LatencyHistogram* latency = nullptr;             ///< set by the router
 };
 using Handlers = std::unordered_map<std::int32_t, HandlerEntry>;
 
