@@ -81,7 +81,7 @@ def send(site, *names, topic=TOPIC, size=0):
     """The tag of the message a1 is a."""
     with site.master().client() as c:
         for name in names:
-            props = {"TAGS": name[0], "kind": name[0]} | ({"RETRY_TOPIC": TOPIC} if topic == RETRIES else {})
+            props = {"TAGS": name[0], "KEYS": name, "kind": name[0]} | ({"RETRY_TOPIC": TOPIC} if topic == RETRIES else {})
             last = int(done(c.send(topic, name.encode().ljust(size), 0, props)).ext["queueOffset"])
         wait_for("they are readable", lambda: c.offset(remoting.MAX_OFFSET, topic, 0) > last)
 
@@ -117,6 +117,8 @@ def by_tags(ctx):
     old, new = release_begins(site)
     wait_set_aside(site, 2)
     assert "At least 2 of its messages are set aside" in diagnosis(site)["text"]
+    for key, status in (("b1", "it is set aside"), ("a1", "consumed"), ("c1", "filtered_out")):
+        assert status in succeeds(tool("--namesrv", site.namesrv, "trace", key)), key
     old.leave()
     send(site, "a3", "b3")
     assert new.take_over().consume() == ["b1", "b2", "a3", "b3"]

@@ -192,6 +192,12 @@ tenon_status first_match(Context& c,
                          tenon_queue queue,
                          std::int64_t offset,
                          const tenon_sink* out) {
+  for (const auto& [id, committed] : c.s.offsets.queues_of(text(group), text(topic))) {
+    if (c.s.log.find_queue(text(topic), static_cast<std::uint32_t>(id)) == queue &&
+        c.s.retention.set_aside().has({text(group), text(topic), id}, offset)) {
+      host::put_pair(*out, "set_aside", "true");
+    }
+  }
   const auto filter = known_filter(c.s, group, topic);
   if (!filter || (filter->type != kTagType && filter->compiled == nullptr)) {
     return TENON_NOT_FOUND;

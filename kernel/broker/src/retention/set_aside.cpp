@@ -45,9 +45,13 @@ void drop_settled(FilterOffsets::Table& table) {
 
 void SetAside::search_on(const Shares& shares,
                          const FilterOffset& own,
-                         PullRead read,
+                         const GroupQueue& queue,
+                         std::int64_t end,
                          Tally& tally) const {
-  const std::int64_t end = read.end;
+  const PullRead read{.queue = handle_of(filters_.deps().log, queue),
+                      .max_count = static_cast<std::int32_t>(config_.pull_count_memory),
+                      .may_block = true,
+                      .queue_id = queue.queue_id};
   for (int reads = 0;
        reads < kSearchReadsMax && tally.searched_to < end && tally.offsets.size() < kTalliedMax;
        ++reads) {
@@ -73,8 +77,7 @@ void SetAside::search(const GroupQueue& queue,
                       const FilterOffsets::Table& table,
                       Tallies& tallies) const {
   const FilterOffsets::Deps& d = filters_.deps();
-  const tenon_queue handle = handle_of(d.log, queue);
-  const std::int64_t oldest = d.log.bounds(handle).min_offset;
+  const std::int64_t oldest = d.log.bounds(handle_of(d.log, queue)).min_offset;
   const std::vector<FilterOffset> all = table.all();
   const GroupPtr group = d.groups.find(queue.group);
   const Shares shares(d.filters, group.get(), queue.topic, all);
@@ -91,14 +94,7 @@ void SetAside::search(const GroupQueue& queue,
     Tally& tally = tallies[one.name];
     tally.offsets.erase(tally.offsets.begin(), std::ranges::lower_bound(tally.offsets, oldest));
     tally.searched_to = std::max(tally.searched_to, oldest);
-    search_on(shares,
-              one,
-              {.queue = handle,
-               .max_count = static_cast<std::int32_t>(config_.pull_count_memory),
-               .may_block = true,
-               .queue_id = queue.queue_id,
-               .end = std::min(all.back().offset, one.until)},
-              tally);
+    search_on(shares, one, queue, std::min(all.back().offset, one.until), tally);
   }
 }
 
@@ -156,6 +152,22 @@ SetAside::Needs SetAside::review() {
   const std::scoped_lock lock(mutex_);
   counts_ = std::move(counts);
   return needs;
+}
+
+bool SetAside::has(const GroupQueue& queue, std::int64_t offset) const {
+  const FilterOffsets::Deps& d = filters_.deps();
+  const auto table = filters_.table(queue).value_or(FilterOffsets::Table());
+  const std::vector<FilterOffset> all = table.all();
+  const GroupPtr group = d.groups.find(queue.group);
+  const Shares shares(d.filters, group.get(), queue.topic, all);
+  Tally tally;
+  for (const FilterOffset& one : table.others) {
+    if (one.is_owed(offset) && offset < all.back().offset) {
+      tally.searched_to = offset;
+      search_on(shares, one, queue, offset + 1, tally);
+    }
+  }
+  return !tally.offsets.empty();
 }
 
 std::optional<std::int64_t> SetAside::count(std::string_view group, std::string_view topic) const {

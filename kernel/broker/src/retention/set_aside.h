@@ -48,6 +48,8 @@ class SetAside {
   Needs review();
   /// Returns how many messages the last review has found, at least. Nothing if no filter has an offset.
   std::optional<std::int64_t> count(std::string_view group, std::string_view topic) const;
+  /// Whether that message is, at this moment. Reads the disk.
+  bool has(const GroupQueue& queue, std::int64_t offset) const;
 
  private:
   /// The messages of one queue that are set aside for one filter. It holds while the owner stays.
@@ -64,7 +66,11 @@ class SetAside {
   using Counts = std::map<std::pair<std::string, std::string>, std::int64_t>;
 
   void search(const GroupQueue& queue, const FilterOffsets::Table& table, Tallies& tallies) const;
-  void search_on(const Shares& shares, const FilterOffset& own, PullRead read, Tally& tally) const;
+  void search_on(const Shares& shares,
+                 const FilterOffset& own,
+                 const GroupQueue& queue,
+                 std::int64_t end,
+                 Tally& tally) const;
   void move_on(const GroupQueue& queue, FilterOffsets::Table& table, Tallies& tallies) const;
 
   const BrokerConfig& config_;

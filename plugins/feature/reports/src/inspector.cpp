@@ -146,6 +146,13 @@ std::optional<std::string> Inspector::first_match(const GroupQueue& q, std::int6
   return status < 0 ? std::nullopt : std::optional(std::move(pairs[":body"]));
 }
 
+bool Inspector::is_set_aside(const GroupQueue& q, std::int64_t offset) const {
+  const tenon_queue handle = queue(q.topic, q.queue_id);
+  return pairs_of(std::bind_front(
+                      api_.first_match, api_.ctx, str(q.group), str(q.topic), handle, offset))
+      .contains("set_aside");
+}
+
 bool Inspector::has_left(std::string_view group, std::string_view topic) const {
   return api_.has_left(api_.ctx, str(group), str(topic)) == 1;
 }

@@ -114,6 +114,7 @@ class Inspector {
   bool accepts(const GroupQueue& q, const tenon_index_entry& entry) const;
   /// Empty if nothing matches; nothing if that cannot be told.
   std::optional<std::string> first_match(const GroupQueue& q, std::int64_t offset) const;
+  bool is_set_aside(const GroupQueue& q, std::int64_t offset) const;
   bool has_left(std::string_view group, std::string_view topic) const;
 
   std::map<std::int32_t, std::int64_t> offsets(std::string_view group,

@@ -52,6 +52,9 @@ Result<Reply> group_position(const Inspector& s, const Request& request) {
     if (const auto passes = passes_filter(s, *filter, q, offset)) {
       out.member("filter", filter->expression).member("passes", *passes);
     }
+    if (s.is_set_aside(q, offset)) {
+      out.member("set_aside", true);
+    }
   }
   out.end_object();
   return Reply{.body = std::move(body)};

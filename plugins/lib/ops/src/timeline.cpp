@@ -319,6 +319,9 @@ Result<GroupView> position_of(const Cluster& cluster, const std::string& group, 
         (pop.field("change") && online && is_push_group(cluster, copy.broker, group));
     return std::apply(view, unsettled_status(pop, returned));
   }
+  if (at["set_aside"].boolean() == true) {
+    return view({"not_reached", "it is set aside until a member that wants it has its queue"});
+  }
   if (!retry && at["passes"].boolean() == false) {
     return view(
         {"filtered_out", fmt::format("its filter \"{}\" excludes it", at["filter"].string())});

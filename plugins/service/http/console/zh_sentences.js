@@ -41,6 +41,7 @@ const TRACE = [
     "an administrator has moved the consumer group past it, by a skip or a reset",
     "管理员通过跳过或重置位点越过了此消息",
   ],
+  ["it is set aside until a member that wants it has its queue", "已暂存，等待需要它的消费者分到所在队列"],
   ["consumed or filtered out; the broker does not know the filter", "已消费或已被过滤，Broker 不知道过滤表达式"],
   ["it reads lite topics, each of which has its own offset", "该消费组订阅轻量主题，每个轻量主题各有位点"],
   ['its filter "{text}" excludes it', "被过滤表达式“{0}”排除"],
