@@ -81,7 +81,9 @@ def send(site, *names, topic=TOPIC, size=0):
     """The tag of the message a1 is a."""
     with site.master().client() as c:
         for name in names:
-            props = {"TAGS": name[0], "KEYS": name, "kind": name[0]} | ({"RETRY_TOPIC": TOPIC} if topic == RETRIES else {})
+            props = {"TAGS": name[0], "KEYS": name, "kind": name[0]} | (
+                {"RETRY_TOPIC": TOPIC} if topic == RETRIES else {}
+            )
             last = int(done(c.send(topic, name.encode().ljust(size), 0, props)).ext["queueOffset"])
         wait_for("they are readable", lambda: c.offset(remoting.MAX_OFFSET, topic, 0) > last)
 
@@ -217,7 +219,35 @@ def ordered(ctx):
     send(site, "b2", "a3")
     assert old.take_over().consume() == []
     new.leave()
-    assert old.consume() == ["a3"]
+    assert old.consume() == []  # it may have crashed, and come back
+    assert Member(site, "again", "a || b").take_over().consume() == ["b2", "a3"]
+
+
+@case("ordered-after-a-rollback")
+def ordered_rollback(ctx):
+    site = start(ctx, config={"clients": {"channel_expired_ms": 2000}})
+    old = Member(site, "old", "a").take_over()
+    old.lock()
+    old.consume()
+    Member(site, "new", "a || b").leave()
+    send(site, "b1", "a1")
+    assert wait_for("the queue goes on", lambda: old.beat() or old.consume(), every=0.1) == ["a1"]
+
+
+@case("drain")
+def drain(ctx):
+    """The removal of queues goes by the same count."""
+    site = start(ctx)
+    _, new = release_begins(site)
+
+    def lags():
+        shown = tool("--namesrv", site.namesrv, "--json", "broker", "drain", "broker-a", "--status", "--quiet", "0s")
+        assert "broker-a" in shown.stdout, shown.stderr
+        return GROUP in shown.stdout
+
+    assert lags()
+    assert new.take_over().consume() == ["b1", "b2"]
+    wait_for("nothing is left", lambda: not lags(), every=0.1)
 
 
 @case("parked-pull")

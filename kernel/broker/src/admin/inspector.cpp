@@ -159,6 +159,16 @@ std::optional<KnownFilter> known_filter(const Services& s, tenon_str group, teno
 }
 
 void subscription(Context& c, tenon_str group, tenon_str topic, const tenon_sink* out) {
+  std::string passed_over;
+  for (const auto& [id, owner] :
+       c.s.offsets.notes(Note::kFilterOwner, {text(group), text(topic)})) {
+    if (const auto table = c.s.filter_offsets.table({text(group), text(topic), id})) {
+      passed_over += std::to_string(id) + ':' + std::to_string(table->passed_over()) + ' ';
+    }
+  }
+  if (!passed_over.empty()) {
+    host::put_pair(*out, "passed_over", passed_over);
+  }
   if (const auto filter = known_filter(c.s, group, topic)) {
     host::put_pair(*out, "type", filter->type);
     host::put_pair(*out, "expression", filter->expression);

@@ -30,6 +30,15 @@ std::vector<FilterOffset> FilterOffsets::Table::all() const {
   return filters;
 }
 
+std::int64_t FilterOffsets::Table::passed_over() const {
+  const std::int64_t reached = std::max(owner.offset, committed);
+  std::int64_t most = 0;
+  for (const FilterOffset& one : others) {
+    most = std::max(most, std::min(reached, one.until) - one.offset);
+  }
+  return most;
+}
+
 FilterOffset* FilterOffsets::Table::find(std::string_view name) {
   const auto found = std::ranges::find(others, name, &FilterOffset::name);
   return found != others.end() ? &*found : nullptr;
@@ -173,7 +182,7 @@ FilterOffsets::Turn FilterOffsets::pull(const GroupQueue& queue, const Pull& pul
     }
   }
   const auto waits_for = [&](const FilterOffset& other) {
-    return pull.is_ordered && present.contains(other.name);
+    return pull.is_ordered && other.until == FilterOffset::kOpen;
   };
   const GroupPtr group = d_.groups.find(queue.group);
   return {.share =

@@ -43,6 +43,8 @@ class FilterOffsets {
 
     /// With the owner, as far as it has come.
     std::vector<FilterOffset> all() const;
+    /// The longest stretch of offsets that the owner has passed, and another filter has not.
+    std::int64_t passed_over() const;
     FilterOffset* find(std::string_view name);
   };
 
@@ -57,7 +59,7 @@ class FilterOffsets {
     std::int64_t offset = 0;
     bool is_new = true;             ///< It has not been parked.
     bool has_subscription = false;  ///< It names its filter, so it may come from anybody.
-    bool is_ordered = false;        ///< The queue waits, and sets nothing aside for a member.
+    bool is_ordered = false;  ///< The queue waits for a filter until its members count as gone.
   };
   /// At most one of these is set.
   struct Turn {

@@ -93,7 +93,11 @@ Result<Reply> consume_stats(const Inspector& s, const Request& request) {
     }
   }
   w.end_object().member("consumeTps", tps).end_object();
-  return Reply{.body = std::move(body)};
+  Reply reply{.body = std::move(body)};
+  if (auto queues = listed.size() == 1 ? s.passed_over(group, listed[0]) : ""; !queues.empty()) {
+    reply.fields.emplace_back("passedOver", std::move(queues));
+  }
+  return reply;
 }
 
 /// Every group and each of its topics by itself. Expensive.

@@ -115,7 +115,7 @@ std::vector<Client> Inspector::consumers(std::string_view group) const {
 std::optional<Subscription> Inspector::subscription(std::string_view group,
                                                     std::string_view topic) const {
   auto pairs = pairs_of(std::bind_front(api_.subscription, api_.ctx, str(group), str(topic)));
-  if (pairs.empty()) {
+  if (!pairs.contains("type")) {
     return std::nullopt;
   }
   return Subscription{pairs["expression"],
@@ -131,6 +131,11 @@ std::string_view label_in(const tenon_metric& metric, std::string_view name) {
     }
   }
   return {};
+}
+
+std::string Inspector::passed_over(std::string_view group, std::string_view topic) const {
+  return pairs_of(
+      std::bind_front(api_.subscription, api_.ctx, str(group), str(topic)))["passed_over"];
 }
 
 bool Inspector::accepts(const GroupQueue& q, const tenon_index_entry& entry) const {

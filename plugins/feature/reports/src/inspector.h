@@ -111,6 +111,8 @@ class Inspector {
   std::vector<Client> producers(std::optional<std::string_view> group = {}) const;
   std::vector<Client> consumers(std::string_view group) const;
   std::optional<Subscription> subscription(std::string_view group, std::string_view topic) const;
+  /// "QUEUE:COUNT " for each queue in which so many committed offsets may be owed to another filter.
+  std::string passed_over(std::string_view group, std::string_view topic) const;
   bool accepts(const GroupQueue& q, const tenon_index_entry& entry) const;
   /// Empty if nothing matches; nothing if that cannot be told.
   std::optional<std::string> first_match(const GroupQueue& q, std::int64_t offset) const;

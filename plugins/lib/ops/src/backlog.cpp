@@ -1,6 +1,7 @@
 #include "tenon/ops/backlog.h"
 
 #include "tenon/base/clock.h"
+#include "tenon/base/text.h"
 #include "tenon/ops/changes.h"
 #include "tenon/ops/listing.h"
 #include "tenon/ops/retention.h"
@@ -83,6 +84,19 @@ bool owns_retry_topic(const std::string& group, std::string_view topic) {
   return topic == group || topic.starts_with(group + '+') || topic.starts_with(group + '_');
 }
 
+/// Messages that are set aside for a filter lie in front of the committed offset.
+std::int64_t passed_over_in(const proto::Command& stats, const std::vector<QueueRange>& queues) {
+  std::int64_t sum = 0;
+  for (const std::string& entry : split_list(stats.field("passedOver").value_or(""), " ")) {
+    const std::size_t colon = entry.find(':');
+    const auto queue = proto::parse_int(entry.substr(0, colon)).value_or(-1);
+    if (std::ranges::count(queues, queue, &QueueRange::queue) > 0) {
+      sum += proto::parse_long(entry.substr(colon + 1)).value_or(0);
+    }
+  }
+  return sum;
+}
+
 Result<> add_reader_backlog(const Cluster& cluster,
                             const std::string& topic,
                             const std::string& group,
@@ -123,7 +137,7 @@ Result<> add_reader_backlog(const Cluster& cluster,
       pulled += next - oldest;
     }
   }
-  lag.messages += pulled;
+  lag.messages += pulled + passed_over_in(response, queues);
   out.insert(out.end(), {lag, popped});
   return ok();
 }
