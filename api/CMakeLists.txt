@@ -12,7 +12,6 @@ tenon_library(api LAYER 0
     include/tenon/abi/host.h
     include/tenon/abi/inspector.h
     include/tenon/abi/interceptor.h
-    include/tenon/abi/member_filters.h
     include/tenon/abi/options.h
     include/tenon/abi/plugin.h
     include/tenon/abi/queue_allocator.h

@@ -42,7 +42,6 @@ tenon_library(proto LAYER 2
     src/tag_expression.cpp
   HEADERS
     include/tenon/proto/acl.h
-    include/tenon/proto/filter_flags.h
     include/tenon/proto/queue_fields.h
     include/tenon/proto/roster.h
     include/tenon/proto/sign.h

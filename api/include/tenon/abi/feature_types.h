@@ -123,6 +123,9 @@ typedef struct tenon_pull {
 
 /* Tables of config. */
 enum { TENON_CONFIG_TOPIC = 0, TENON_CONFIG_GROUP = 1 };
+/* Since 1.8. The name is "topic@group". It puts the type and the expression of each filter that a
+ * connected member has for the topic, once. */
+enum { TENON_CONFIG_FILTERS = 2 };
 
 /* tenon_attribute.flags */
 enum {

@@ -19,6 +19,10 @@ enum {
 };
 enum { TENON_MATCH_NO = 0, TENON_MATCH_YES = 1, TENON_MATCH_UNDECIDED = 2 /* ask the next step */ };
 
+/* Flags of compile, since 1.8. STORED: a consumer group had stored this text, and the plug-in has
+ * rejected it without the flag. It should take the text if an earlier release did, and warn of it. */
+enum { TENON_COMPILE_STORED = 1 };
+
 /* A compiled expression: immutable, usable by any number of threads, freed with release. */
 typedef struct tenon_filter_expr tenon_filter_expr;
 
@@ -28,7 +32,7 @@ typedef struct tenon_filter {
   uint32_t caps;            /* TENON_FILTER_... */
   const char* const* types; /* NULL-terminated: "TAG", "SQL92", own names */
   /* [worker, io] Text is untrusted: bounded time and depth. The error text goes to the client.
-   * flags is reserved: the host passes 0, and a plug-in ignores bits that it does not know. */
+   * flags: TENON_COMPILE_...; a plug-in ignores bits that it does not know. */
   TENON_FN(tenon_status,
            compile,
            void* self,

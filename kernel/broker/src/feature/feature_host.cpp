@@ -8,7 +8,6 @@
 #include "tables/groups.h"
 #include "tables/topics.h"
 
-#include "tenon/abi/member_filters.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/host/pairs.h"

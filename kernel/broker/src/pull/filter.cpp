@@ -3,7 +3,6 @@
 #include "tables/attributes.h"
 
 #include "tenon/base/text.h"
-#include "tenon/proto/filter_flags.h"
 #include "tenon/proto/tag_expression.h"
 
 #include <fmt/format.h>
@@ -134,7 +133,9 @@ std::string Filters::expression_types() const {
 std::uint32_t Filters::flags_for(std::string_view group, std::string_view text) const {
   const std::scoped_lock lock(mutex_);
   const auto texts = tolerated_.find(group);
-  return texts != tolerated_.end() && texts->second.contains(text) ? proto::kCompileStored : 0;
+  return texts != tolerated_.end() && texts->second.contains(text)
+             ? std::uint32_t{TENON_COMPILE_STORED}
+             : 0;
 }
 
 Result<FilterPtr> Filters::compile_stored(std::string_view type,
@@ -143,7 +144,7 @@ Result<FilterPtr> Filters::compile_stored(std::string_view type,
   if (auto filter = compile(type, text)) {
     return filter;
   }
-  TENON_TRY(FilterPtr filter, compile_live(type, text, proto::kCompileStored));
+  TENON_TRY(FilterPtr filter, compile_live(type, text, TENON_COMPILE_STORED));
   const std::scoped_lock lock(mutex_);
   tolerated_[std::string(group)].emplace(text);
   return filter;

@@ -1,6 +1,5 @@
 #include "retry_mover.h"
 
-#include "tenon/abi/member_filters.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/own_retention.h"

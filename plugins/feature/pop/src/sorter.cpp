@@ -1,6 +1,5 @@
 #include "sorter.h"
 
-#include "tenon/abi/member_filters.h"
 #include "tenon/feature/own_retention.h"
 #include "tenon/proto/offset_key.h"
 #include "tenon/proto/properties.h"

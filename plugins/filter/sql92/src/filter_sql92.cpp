@@ -4,7 +4,6 @@
 #include "program.h"
 
 #include "tenon/plugin.hpp"
-#include "tenon/proto/filter_flags.h"
 
 #include <algorithm>
 #include <iterator>
@@ -152,7 +151,7 @@ struct Sql92Filter {
     }
     try {
       Program program = tenon::filter_sql92::compile(text(expression), dialect_, limits_);
-      if (dialect_ == Dialect::kExtended && (flags & tenon::proto::kCompileStored) == 0) {
+      if (dialect_ == Dialect::kExtended && (flags & TENON_COMPILE_STORED) == 0) {
         reject_unread_text(program, text(expression));
       }
       use(std::move(program));
