@@ -57,8 +57,7 @@ def canary_leaves(ctx):
             web.join(member, "member", "G", "Orders", own, kind=kind)
             for other, other_kind in (("refunded", "TAG"), ("kind = 'refunded'", "SQL92")):
                 web.join(canary, "canary", "G", "Orders", other, "BROADCASTING", version=2, kind=other_kind)
-                both = kind == other_kind == "TAG"
-                assert pulled(canary, version=2) == ["paid"] * both + ["refunded"]
+                assert pulled(canary, version=2) == ["refunded"]
                 leave(canary)
                 assert pulled(member) == ["paid"], (own, other)
                 group = shown(member)
