@@ -95,7 +95,9 @@ const CAUSES = {
     tr("Start a member. If one runs, check its name server and its rights."),
   ],
   subscriptions_differ: () => [
-    tr("Subscriptions differ: the members subscribe differently, so a message can wait until a member that wants it has its queue."),
+    tr(
+      "Subscriptions differ: the members subscribe differently, so a message can wait until a member that wants it has its queue.",
+    ),
     tr("Give all members the same subscriptions, or give each its own consumer group."),
   ],
   duplicate_client_id: (d) => [
