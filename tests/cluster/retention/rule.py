@@ -264,9 +264,12 @@ def held_in_time(ctx, kind):
     assert "disk_filling" not in findings(master)
     with master.client() as c:
         rejected = wait_for("a rejection", lambda: (r := c.send("Orders", b"x" * 16_000, 0)).code and r, every=0.002)
-        assert rejected.code == SERVICE_NOT_AVAILABLE and "not consumed yet" in rejected.remark, rejected.remark
+        assert rejected.code == SERVICE_NOT_AVAILABLE, rejected.remark
+        # The equal disks of a Raft group fill together, and its followers may notice first.
+        followers_first = kind == "raft" and "no majority of the broker group has room" in rejected.remark
+        assert followers_first or "not consumed yet" in rejected.remark, rejected.remark
         assert c.offset(remoting.MIN_OFFSET, "Orders", 0) <= 1
-        wait_found(site.master(), "disk_full")
+        wait_for("disk_full", lambda: any("disk_full" in findings(node) for node in site.nodes), every=0.1)
         done(site.master().call(remoting.DELETE_GROUP, {"groupName": "billing", "removeOffset": "true"}))
         wait_for("sends are taken", lambda: c.send("Orders", b"x", 0).code == 0)
     for finding in ("disk_full", "log_held", "disk_filling"):
