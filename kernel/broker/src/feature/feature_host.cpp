@@ -240,12 +240,16 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
     *number = of_tables ? 1 : deps.trusted_ms(proto::parse_long(key.substr(slash + 1)).value_or(0));
     return TENON_OK;
   }
+  // Trap: this asks the replication plug-in, and a feature's threads outlive that when the broker stops.
+  if (key == "retention.stops_producers" && number != nullptr) {
+    *number = !deps.log.is_replica() && deps.log.stops_producers() ? 1 : 0;
+    return TENON_OK;
+  }
   const bool lacks = deps.log.lacks_records();
   for (const auto& [name, on] : {std::pair<std::string_view, bool>{"doubt.records", lacks},
                                  {"doubt.content", doubts.has(Doubt::kContent)},
                                  {"doubt.tables", of_tables},
-                                 {"doubt.any", doubts.any()},
-                                 {"retention.stops_producers", deps.log.stops_producers()}}) {
+                                 {"doubt.any", doubts.any()}}) {
     if (key == name && number != nullptr) {
       *number = on ? 1 : 0;
       return TENON_OK;
